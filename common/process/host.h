@@ -71,9 +71,10 @@ class Host {
     virtual void Run(std::function<void()> work, std::function<void()> done) = 0;
   };
   // Whether a worker's work holds up everybody (a write's), or only the one client that asked for
-  // it: the second kind may block for longer before it counts as hung. Both have the loops'
-  // priority.
-  enum class Urgency : std::uint8_t { kAllWait, kOneWaits };
+  // it: the second kind may block for longer before it counts as hung. The third never counts as
+  // hung, and its work may outlive the worker, so it must own all that it uses. All have the
+  // loops' priority.
+  enum class Urgency : std::uint8_t { kAllWait, kOneWaits, kNobodyWaits };
   // Dies after `loop` has stopped, or on its thread.
   virtual std::unique_ptr<Worker> MakeWorker(io::Loop& loop, const std::string& name,
                                              Urgency urgency) = 0;

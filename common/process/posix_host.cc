@@ -117,6 +117,7 @@ std::unique_ptr<io::Listener> PosixHost::MakeListener(io::Loop& loop,
 
 std::shared_ptr<io::LoopWatch> PosixHost::WatchWorker(const std::string& name, Urgency urgency) {
   auto watch = std::make_shared<io::LoopWatch>();
+  if (urgency == Urgency::kNobodyWaits) return watch;
   const bool urgent = urgency == Urgency::kAllWait;
   hangs_.Watch(name, urgent ? io::ThreadKind::kUrgentWorker : io::ThreadKind::kBackgroundWorker,
                watch);

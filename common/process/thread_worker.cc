@@ -2,6 +2,8 @@
 
 #include <sys/prctl.h>
 
+#include <atomic>
+#include <chrono>
 #include <condition_variable>
 #include <deque>
 #include <mutex>
@@ -12,6 +14,11 @@
 #include "common/io/thread_id.h"
 
 namespace coppice::process {
+namespace {
+
+constexpr std::chrono::seconds kAbandonAfter{3};
+
+}  // namespace
 
 class ThreadWorker::Impl : public std::enable_shared_from_this<Impl> {
  public:
@@ -40,13 +47,18 @@ class ThreadWorker::Impl : public std::enable_shared_from_this<Impl> {
     changed_.notify_one();
   }
 
-  void Stop() {
+  void Stop(bool may_abandon) {
     *alive_ = false;
     std::unique_lock lock(mutex_);
     stopped_ = true;
     const std::deque<Task> dropped = std::exchange(tasks_, {});
     changed_.notify_one();
-    changed_.wait(lock, [this] { return !on_standby_; });
+    const auto idle = [this] { return !working_; };
+    if (may_abandon && !changed_.wait_for(lock, kAbandonAfter, idle) && !claimed_.exchange(true)) {
+      if (thread_.joinable()) thread_.detach();
+      return;
+    }
+    changed_.wait(lock, idle);
     lock.unlock();
     urgent_thread_.Join();
     if (thread_.joinable()) thread_.join();
@@ -55,7 +67,7 @@ class ThreadWorker::Impl : public std::enable_shared_from_this<Impl> {
  private:
   // Requires the mutex.
   void Schedule() {
-    thread_ = TryStartThread([this] { Serve(); });
+    thread_ = TryStartThread([self = shared_from_this()] { self->Serve(); });
     if (!thread_.joinable()) standby_.Post([self = shared_from_this()] { self->ServeOnStandby(); });
   }
 
@@ -74,12 +86,9 @@ class ThreadWorker::Impl : public std::enable_shared_from_this<Impl> {
   void ServeOnStandby() {
     std::unique_lock lock(mutex_);
     if (stopped_) return;
-    on_standby_ = true;
     watch_->SetThread(io::ThreadId());
     RunNext(lock);
     watch_->SetThread(0);
-    on_standby_ = false;
-    changed_.notify_one();
     scheduled_ = !tasks_.empty();
     if (scheduled_) Schedule();
   }
@@ -88,17 +97,24 @@ class ThreadWorker::Impl : public std::enable_shared_from_this<Impl> {
     watch_->Begin();
     Task task = std::move(tasks_.front());
     tasks_.pop_front();
+    working_ = true;
+    claimed_ = false;
     lock.unlock();
     time_->Begin();
     if (failpoint::Armed()) failpoint::Pass("worker." + name_);
     task.work();
     task.work = nullptr;  // frees its captures on this thread
-    home_.Post([alive = alive_, done = std::move(task.done)] {
-      if (*alive) done();
-    });
+    // Once abandoned, this must not touch `home_`.
+    if (!claimed_.exchange(true)) {
+      home_.Post([alive = alive_, done = std::move(task.done)] {
+        if (*alive) done();
+      });
+    }
     time_->End();
     lock.lock();
     watch_->End();
+    working_ = false;
+    if (stopped_) changed_.notify_all();
   }
 
   io::Loop& home_;
@@ -108,24 +124,26 @@ class ThreadWorker::Impl : public std::enable_shared_from_this<Impl> {
   io::StandbyThreads& standby_;
   const std::shared_ptr<bool> alive_ = std::make_shared<bool>(true);  // for the home loop's thread
   Thread urgent_thread_;
+  std::atomic<bool> claimed_{false};  // the running task has ended, or Stop has abandoned it
 
   std::mutex mutex_;  // protects the rest
   std::condition_variable changed_;
   std::deque<Task> tasks_;
   std::thread thread_;
-  bool scheduled_ = false;   // some thread will take the next task
-  bool on_standby_ = false;  // a standby thread is running a task
+  bool scheduled_ = false;  // some thread will take the next task
+  bool working_ = false;    // some thread is running a task
   bool stopped_ = false;
 };
 
 ThreadWorker::ThreadWorker(io::Loop& home, std::string name, Host::Urgency urgency, Probes probes,
                            io::StandbyThreads& standby)
-    : impl_(std::make_shared<Impl>(home, std::move(name), std::move(probes), standby)) {
+    : impl_(std::make_shared<Impl>(home, std::move(name), std::move(probes), standby)),
+      may_abandon_(urgency == Host::Urgency::kNobodyWaits) {
   if (urgency == Host::Urgency::kAllWait) impl_->StartUrgent();
 }
 
 ThreadWorker::~ThreadWorker() {
-  impl_->Stop();
+  impl_->Stop(may_abandon_);
 }
 
 void ThreadWorker::Run(std::function<void()> work, std::function<void()> done) {

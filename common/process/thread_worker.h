@@ -32,6 +32,7 @@ class ThreadWorker final : public Host::Worker {
  private:
   class Impl;
   const std::shared_ptr<Impl> impl_;  // the standby queue may hold it too
+  const bool may_abandon_;
 };
 
 }  // namespace coppice::process
