@@ -1,5 +1,5 @@
 coppice_library(state
-  SOURCES machine.cc
+  SOURCES machine.cc offline_machine.cc
   DEPS mvcc read_lease replica base)
 
 coppice_test(state_test
