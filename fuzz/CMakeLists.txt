@@ -12,6 +12,7 @@ set(fuzz_deps_keys api mvcc_types trace io process_values)
 set(fuzz_deps_requests api api_watch auth mvcc proxy_core coppice_proto)
 set(fuzz_deps_tls tls io)
 set(fuzz_deps_tokens auth auth_tokens)
+set(fuzz_deps_archive archive)
 
 set(sources_edge edge.cc edge_http1.cc edge_node.cc reply_checker.cc)
 set(sources_transport transport.cc frame_checks.cc lease_feed.cc)
@@ -21,8 +22,9 @@ set(sources_keys keys.cc)
 set(sources_requests requests.cc)
 set(sources_tls tls.cc)
 set(sources_tokens tokens.cc)
+set(sources_archive archive.cc)
 
-set(fuzz_targets edge transport wal registry keys requests tls tokens)
+set(fuzz_targets edge transport wal registry keys requests tls tokens archive)
 
 if(COPPICE_FUZZ)
   add_custom_target(fuzzers)

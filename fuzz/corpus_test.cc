@@ -52,7 +52,7 @@ TEST_P(Corpus, AnEmptyInputIsHarmless) {
 INSTANTIATE_TEST_SUITE_P(Fuzz, Corpus,
                          testing::Values(EdgeTarget(), TransportTarget(), WalTarget(),
                                          RegistryTarget(), KeysTarget(), RequestsTarget(),
-                                         TlsTarget(), TokensTarget()),
+                                         TlsTarget(), TokensTarget(), ArchiveTarget()),
                          [](const auto& info) { return std::string(info.param.name); });
 
 }  // namespace

@@ -26,5 +26,6 @@ Target KeysTarget();      // key ranges, metadata, addresses, durations, limits 
 Target RequestsTarget();  // protobuf requests, commands, the store
 Target TlsTarget();       // records of an encrypted connection
 Target TokensTarget();    // simple tokens, JWTs and password hashes
+Target ArchiveTarget();   // an archive's objects and names, S3's listings, credentials files
 
 }  // namespace coppice::fuzz

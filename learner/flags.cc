@@ -4,6 +4,7 @@
 
 #include <algorithm>
 #include <cstdint>
+#include <filesystem>
 #include <utility>
 
 #include "common/io/cgroup.h"
@@ -23,6 +24,47 @@ void WarnOfUnboundPeerPorts(LearnerOptions& options) {
         "reach this learner there unless the port is forwarded",
         url.ToString()));
   }
+}
+
+void AddArchiveFlags(process::CommandLine& line, archive::TargetFlags& target,
+                     ArchiveOptions& options) {
+  line.Text("--archive", target.url,
+            "Archive the log continuously to this directory, or to s3://BUCKET/PREFIX");
+  target.ForEachS3Flag([&line](const std::string& name, std::string& value, const char* help) {
+    line.Text("--" + name, value, help);
+  });
+  line.Duration("--archive-interval", options.interval, "Time between two uploads of the log");
+  line.Duration("--archive-base-interval", options.base_interval,
+                "Longest time between two copies of the whole store");
+  line.BytesIn<std::uint64_t>("--archive-spool-bytes", options.spool_bytes, 1U << 20,
+                              std::uint64_t{1} << 40,
+                              "Log to keep on disk while the archive is slow or unreachable");
+  line.Duration("--archive-retention", options.retention,
+                "Delete what is only needed for older times; 0: delete nothing");
+  line.NumberIn<std::int64_t>("--archive-min-bases", options.bases_min, 1, 10'000,
+                              "Bases of each history that retention keeps, whatever their age");
+}
+
+Status ResolveArchive(const archive::TargetFlags& target, LearnerOptions& learner) {
+  namespace fs = std::filesystem;
+  if (target.url.empty()) return OkStatus();
+  ArchiveOptions& options = learner.archive;
+  const auto invalid = [](std::string_view why) {
+    return MakeStatus(StatusCode::kInvalidArgument, why);
+  };
+  if (options.interval < 10 * kMillisecond || options.base_interval < kSecond) {
+    return invalid("--archive-interval must be at least 10ms, and --archive-base-interval 1s");
+  }
+  StatusOr<archive::Location> location = archive::Location::Resolve(target);
+  if (!location.ok()) return Annotate(location.status(), "--archive");
+  options.location = *std::move(location);
+  std::error_code ignored;
+  const fs::path relative = fs::relative(fs::absolute(options.location.directory, ignored),
+                                         fs::absolute(learner.data_dir, ignored), ignored);
+  if (options.location.directory.empty() || relative.empty() || *relative.begin() == "..") {
+    return OkStatus();
+  }
+  return invalid("--archive is inside --data-dir, and would be lost with it");
 }
 
 }  // namespace
@@ -54,6 +96,8 @@ std::optional<int> ParseFlags(int argc, const char* const* argv, LearnerOptions&
   line.Switch("--delete-kept-stores-when-full", options.delete_kept_stores_when_full,
               "When disk space is short, delete the stores of earlier clusters, oldest first, "
               "although they may be the last copies");
+  archive::TargetFlags target;
+  AddArchiveFlags(line, target, options.archive);
   line.UseEnvironment({"COPPICE"});
   if (const auto code = line.Parse(argc, argv)) return code;
   options.flags.warnings = std::move(line.warnings());
@@ -77,6 +121,9 @@ std::optional<int> ParseFlags(int argc, const char* const* argv, LearnerOptions&
   if (options.data_dir.empty()) options.data_dir = options.flags.name + ".coppice";
   if (options.listen_peer_urls.empty()) options.listen_peer_urls = {{"localhost", 2380}};
   WarnOfUnboundPeerPorts(options);
+  if (const Status archive = ResolveArchive(target, options); !archive.ok()) {
+    return process::FlagError(archive);
+  }
   const Status memory =
       process::ResolveMemory(options.flags, NodeRole::kLearner, io::UsableMemory());
   if (!memory.ok()) return process::FlagError(memory);

@@ -17,11 +17,13 @@ constexpr Micros kSwitchWantedFor = 10 * kSecond;
 
 }  // namespace
 
-KeptStoreMonitor::KeptStoreMonitor(const KeptStores& stores, node::StoreTier& tier, bool may_delete)
+KeptStoreMonitor::KeptStoreMonitor(const KeptStores& stores, node::StoreTier& tier, bool may_delete,
+                                   std::function<bool()> release_space)
     : stores_(stores),
       tier_(tier),
       loop_(tier.runtime().core()),
       may_delete_(may_delete),
+      release_space_(std::move(release_space)),
       published_{stores.List(), ""} {
   tier.metrics().AddGauge("coppice_kept_stores",
                           "Stores of earlier clusters in this learner's data directory", {},
@@ -47,6 +49,7 @@ bool KeptStoreMonitor::RequestSwitch() {
                           .has_kept_stores = !published().paths.empty(),
                           .may_delete = may_delete_};
   const SwitchPlan plan = PlanSwitch(input);
+  if (input.has_keys && plan != SwitchPlan::kKeep && release_space_()) return false;
   gives_up_store_ = plan == SwitchPlan::kDiscard && input.has_keys;
   if (gives_up_store_) {
     COPPICE_LOG(kWarn, "--delete-kept-stores-when-full: deleting the old cluster's store");
@@ -82,7 +85,7 @@ void KeptStoreMonitor::CheckSpace() {
   snapshot_stuck_ = (snapshot_stuck_ || fetch_failed) && tier_.catch_up().needed();
   // The applier notices free space only at its next attempt.
   const bool apply_stuck = tier_.core().applier().out_of_space() && FreeBytes() < kSpareDiskBytes;
-  if (may_delete_ && (fetch_failed || apply_stuck)) DeleteOldest();
+  if (may_delete_ && (fetch_failed || apply_stuck) && !release_space_()) DeleteOldest();
   if (loop_.now() < switch_wanted_until_) return;
   const bool full = (snapshot_stuck_ || apply_stuck) && !published().paths.empty();
   SetShortage(full ? "the disk is full" : "");

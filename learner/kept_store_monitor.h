@@ -1,6 +1,7 @@
 #pragma once
 
 #include <cstdint>
+#include <functional>
 #include <memory>
 #include <mutex>
 #include <string>
@@ -17,8 +18,10 @@ namespace coppice::learner {
 class KeptStoreMonitor {
  public:
   // Adds its metrics and status to `tier`. Both references outlive this, which outlives the running
-  // of the loops.
-  KeptStoreMonitor(const KeptStores& stores, node::StoreTier& tier, bool may_delete);
+  // of the loops. `release_space` frees what is worth less than a store, and returns whether there
+  // was any.
+  KeptStoreMonitor(const KeptStores& stores, node::StoreTier& tier, bool may_delete,
+                   std::function<bool()> release_space);
   ~KeptStoreMonitor();
   KeptStoreMonitor(const KeptStoreMonitor&) = delete;
   KeptStoreMonitor& operator=(const KeptStoreMonitor&) = delete;
@@ -50,6 +53,7 @@ class KeptStoreMonitor {
   node::StoreTier& tier_;
   io::Loop& loop_;
   const bool may_delete_;
+  const std::function<bool()> release_space_;
   io::Loop::TimerId timer_ = 0;
   Time switch_wanted_until_ = 0;
   int disks_full_ = 0;           // as in StateFetcher::Counts, at the last check

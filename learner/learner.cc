@@ -40,6 +40,7 @@ Status Learner::Init() {
   COPPICE_RETURN_IF_ERROR(FindIdentity());
   COPPICE_ASSIGN_OR_RETURN(auto store, OpenStore());
   Wire(std::move(store));
+  if (archiver_ != nullptr) COPPICE_RETURN_IF_ERROR(archiver_->Recover());
   return tier_->ListenForPeers();
 }
 
@@ -108,8 +109,14 @@ void Learner::Wire(std::unique_ptr<mvcc::Store> store) {
   options.core.apply.mark = mark_.get();
   options.core.gate.election_timeout = options_.election_timeout;
   tier_ = std::make_unique<node::StoreTier>(runtime_, std::move(store), std::move(options));
-  kept_monitor_ = std::make_unique<KeptStoreMonitor>(kept_stores_, *tier_,
-                                                     options_.delete_kept_stores_when_full);
+  if (options_.archive.open_target) {
+    const SegmentSpool spool(*storage_.disk, options_.data_dir,
+                             options_.archive.location.ToString());
+    archiver_ = std::make_unique<Archiver>(options_.archive, options_.flags.name, *tier_, spool);
+  }
+  kept_monitor_ = std::make_unique<KeptStoreMonitor>(
+      kept_stores_, *tier_, options_.delete_kept_stores_when_full,
+      [this] { return archiver_ != nullptr && archiver_->ReleaseDiskSpace(); });
   for (int i = 0; i < tier_->io_count(); ++i) {
     tier_->io(i).forwarder().SetFallback(options_.upstream);
   }
@@ -166,6 +173,8 @@ LogTail::Options Learner::TailOptions() const {
   options.advertise_peer_urls = options_.advertise_peer_urls;
   options.listen_peer_urls = options_.listen_peer_urls;
   options.listen_metrics_urls = options_.flags.listen_metrics_urls;
+  if (archiver_ != nullptr)
+    options.on_applied = std::bind_front(&Archiver::Applied, archiver_.get());
   return options;
 }
 
@@ -175,6 +184,7 @@ void Learner::Start() {
     lookout_->Start(affiliation_);
     tier_->Start();
     kept_monitor_->Start();
+    if (archiver_ != nullptr) archiver_->Start();
   });
 }
 
@@ -193,6 +203,7 @@ void Learner::Shutdown() {
 Status Learner::Finish() {
   tail_->Stop();
   const Status closed = tier_->Close();
+  if (archiver_ != nullptr) archiver_->Finish();
   if (!replaced()) return closed;
   const bool keep = kept_monitor_->KeepsStore();
   if (keep && !closed.ok()) {
@@ -203,6 +214,7 @@ Status Learner::Finish() {
   kept_monitor_.reset();
   lookout_.reset();
   tail_.reset();
+  archiver_.reset();
   tier_.reset();
   return LetGoOfState(keep);
 }

@@ -11,6 +11,7 @@
 #include "common/node/requests/tuning.h"
 #include "common/node/store_tier.h"
 #include "common/process/srv_peers.h"
+#include "learner/archive/archiver.h"
 #include "learner/identity_file.h"
 #include "learner/kept_store_monitor.h"
 #include "learner/kept_stores.h"
@@ -30,6 +31,7 @@ struct LearnerOptions {
   Micros election_timeout = kSecond;      // the voters'
   std::string store_compression = "lz4";  // mvcc::CompressionNamed
   bool delete_kept_stores_when_full = false;
+  ArchiveOptions archive;
   node::Tuning tuning;
   // Called within Learner::Open with the reason why a new learner cannot choose its cluster yet.
   std::function<void(const std::string&)> on_undecided;
@@ -96,6 +98,7 @@ class Learner final : private links::Lookout::Owner {
   std::uint64_t boot_nonce_ = 0;
   std::int64_t boot_time_ = 0;
   std::unique_ptr<node::StoreTier> tier_;
+  std::unique_ptr<Archiver> archiver_;  // null without an archive
   std::unique_ptr<LogTail> tail_;
   std::unique_ptr<io::Transport> lookout_transport_;
   std::unique_ptr<links::Lookout> lookout_;

@@ -251,7 +251,8 @@ replica::Registration LogTail::Own() const {
   return own;
 }
 
-void LogTail::Applied(std::span<const EntryPtr> entries, mvcc::ApplyOutput& /*out*/) {
+void LogTail::Applied(std::span<const EntryPtr> entries, mvcc::ApplyOutput& out) {
+  if (options_.on_applied) options_.on_applied(entries, out);
   arrived_.emplace_back(TailSink::Input(TailSink::Applied{entries.back()->index()}));
 }
 

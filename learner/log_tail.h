@@ -2,6 +2,7 @@
 
 #include <cstdint>
 #include <deque>
+#include <functional>
 #include <map>
 #include <memory>
 #include <optional>
@@ -37,6 +38,7 @@ class LogTail final : public node::Log, public links::Link::Observer {
     std::vector<api::Url> advertise_client_urls, listen_client_urls;
     std::vector<api::Url> advertise_peer_urls, listen_peer_urls;
     std::vector<api::Url> listen_metrics_urls;
+    std::function<void(std::span<const EntryPtr>, const mvcc::ApplyOutput&)> on_applied;  // or null
   };
 
   // `turns` are those of whoever steps it.

@@ -4,6 +4,7 @@
 #include <cstdio>
 #include <functional>
 
+#include "common/archive/targets/open.h"
 #include "common/base/log.h"
 #include "common/io/cpus.h"
 #include "common/io/disk/posix_disk.h"
@@ -71,7 +72,10 @@ int main(int argc, char** argv) {
   process::PosixHost host(options.flags.hang_timeout, process::TakeArena);
   process::PlanArenas(host.ThreadsFor(options.flags.threads));
   const process::UpstreamCheck upstream_check(options.flags, NodeRole::kLearner, options.upstream);
-  io::PosixDisk disk;
+  static io::PosixDisk disk;  // an upload that hangs may outlive main
+  if (const archive::Location& location = options.archive.location; !location.empty()) {
+    options.archive.open_target = [&location] { return archive::OpenTarget(location, disk); };
+  }
   const auto store = mvcc::ServerOptions(options.store_compression, options.flags.memory);
   const process::Storage storage{
       &disk, [store](const std::string& path) { return mvcc::OpenRocksDb(path, store); },

@@ -107,6 +107,10 @@ enum class Mutant : std::uint8_t {
   kKeepOlderAnswer,        // a proxy returns a read that is older than its connection's last one
   kWithdrawHeldKey,        // a canceled Lock withdraws a key that another call may have returned
   kObserveByReading,       // Observe sends the newest leader after an event, not the event's
+  kArchiveByClusterId,     // an archive's chains are one history if their cluster IDs are equal
+  kExportWholeSegment,     // an export at a time applies all of the segment that has that time
+  kExportPastEnd,          // ...or takes a chain that ends before its goal
+  kResumeAnyChain,         // a restarted learner continues its chain with another history
   kEnd,
 };
 

@@ -35,10 +35,11 @@ ARROWS = {
     "proto": set(),
     # io for rpc's sake, whose interface is in terms of io's loops.
     "api": {"auth", "load", "rpc", "trace", "io", "mvcc_types", "proto", "base"},
+    "archive": {"process", "state", "backup", "replica", "mvcc", "mvcc_types", "io", "base"},
     "client": {"rpc", "proto", "base"},
     # Restores backups and reads data directories, so it knows their layout and can replay a log.
-    "ctl": {"client", "process", "api", "backup", "mvcc", "mvcc_types", "mvcc_rocksdb", "state", "wal", "io",
-            "proto", "base"},
+    "ctl": {"client", "process", "api", "archive", "backup", "mvcc", "mvcc_types", "mvcc_rocksdb", "state", "wal",
+            "io", "proto", "base"},
     "process": {"api", "auth", "load", "replica", "rpc", "tls", "trace", "io", "base"},
     "links": {"api", "auth", "replica", "mvcc_types", "trace", "io", "proto", "base"},
     "ui": {"links", "api", "auth", "load", "rpc", "replica", "io", "base"},
@@ -49,7 +50,7 @@ ARROWS = {
 COMMON = set(ARROWS) - {"client", "ctl"}
 ARROWS["voter"] = ARROWS["learner"] = COMMON
 # The proxy may use what learners and voters share, as long as no store and no raft comes with it.
-ARROWS["proxy"] = COMMON - {"raft", "wal", "state", "mvcc", "mvcc_rocksdb", "backup", "node"}
+ARROWS["proxy"] = COMMON - {"raft", "wal", "state", "mvcc", "mvcc_rocksdb", "backup", "archive", "node"}
 ANY = {"loadgen", "test", "bench", "fuzz"}
 
 # In the proxy, a folder includes only those after it.
@@ -62,7 +63,7 @@ PURE = [
     *(f"client/{stem}" for stem in ("core", "credentials", "types", "endpoints", "keep_alive", "key_ledger", "retry",
                                     "session_revision", "watch_resume")),
     "proxy/grpc_proxy/resolver_lease",
-    "voter/stamps/",
+    "voter/stamps/", "common/archive/object", "learner/archive/recorder", "learner/archive/base_schedule",
     "proxy/routing/", "proxy/pool/backend_waits", "common/rpc/connection_admission", "voter/leader_contact",
     *(f"common/load/{stem}" for stem in ("accounting", "limiter", "sketch", "slow_log", "usage", "wait_history")),
     "proxy/pool/connection_plan", "proxy/requests/coalescer", "proxy/requests/waiting_groups", "proxy/watch/",

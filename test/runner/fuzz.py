@@ -23,7 +23,7 @@ import sys
 ROOT = os.path.dirname(os.path.dirname(os.path.dirname(os.path.abspath(__file__))))
 BUILD = os.path.join(ROOT, "build-asan")
 INPUT_MAX = {"edge": 16384, "transport": 8192, "wal": 4096, "registry": 4096, "keys": 1024,
-             "requests": 8192, "tls": 4096, "tokens": 8448}
+             "requests": 8192, "tls": 4096, "tokens": 8448, "archive": 2048}
 # What one input may take: an endless loop and memory without a bound are findings.
 LIMITS = ["-timeout=20", "-rss_limit_mb=1500", "-malloc_limit_mb=200"]
 # The default schedule weighs the whole corpus after each input, which costs more than running it.

@@ -14,7 +14,8 @@ coppice_library(sim
           attach/clients.cc attach/etcd.cc attach/etcd_ports.cc attach/history.cc attach/world.cc
           attach/etcd_users.cc attach/rival.cc attach/tenant.cc
           served_revision.cc stamp_checker.cc
-          replace/histories.cc replace/reader.cc replace/world.cc replace/writer.cc
+          archive/archive.cc archive/check_exports.cc
+          replace/archived_states.cc replace/histories.cc replace/reader.cc replace/world.cc replace/writer.cc
   DEPS backup sim_clients sim_coverage voter learner proxy disk mvcc mvcc_rocksdb base)
 
 coppice_binary(coppice-sim

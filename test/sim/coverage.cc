@@ -112,6 +112,12 @@ constexpr CoverageLine kLines[] = {
     {"silent-leaders-replaced", "a voter gave up a leader for its silence, and was elected"},
     {"requests-retried-by-a-proxy", "a request was sent to another backend"},
     {"outcomes-unknown-to-a-proxy", "a mutation's backend was lost before it answered"},
+    // Of the archive (archive/).
+    {"archive-exports", "an export was compared with the cluster's state"},
+    {"archive-exports-refused", "... or refused, because the archive lacked that moment"},
+    {"archive-hashes-verified", "a base, or the log before it, had the learner's hash"},
+    {"archive-objects-pruned", "retention deleted an object"},
+    {"archives-with-gaps", "a learner ended a chain, and began another"},
     // Of stamps (stamp_checker.cc).
     {"stamps-compared", "a store's stamp was compared with the log's"},
     {"stamps-despite-a-wrong-clock", "a batch was stamped while a voter's clock was an hour off"},

@@ -302,6 +302,7 @@ void Machine::OpenLearner() {
     options.upstream.push_back(PeerUrl(names_.upstream));
   }
   options.relay_fan_out = plan_.relay_fan_out;
+  options.archive = archive_options;
   options.tuning = plan_.tuning;
   auto learner = learner::Learner::Open(options, *process_, StorageOf());
   if (!learner.ok()) return Refuse(learner.status());

@@ -116,6 +116,7 @@ class Machine {
   // Of a voter, from its next start on.
   attach::Options attach_options;
   std::function<void(voter::VoterOptions&)> change_flags;
+  learner::ArchiveOptions archive_options;  // of a learner
   // It is to run, and to be like the others in the end.
   bool expected() const { return !damaged && !absent && !removed; }
 

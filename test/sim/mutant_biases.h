@@ -316,4 +316,9 @@ inline void Locks(Plan& plan) {
   plan.lock_contenders = 3;
 }
 
+inline void Archives(Plan& plan) {
+  plan.archives = plan.snapshot_files = true;
+  plan.rocksdb = false;
+}
+
 }  // namespace coppice::sim

@@ -57,6 +57,7 @@ enum Stream : std::uint64_t {
   kPipeline,
   kLocks,
   kFleet,
+  kArchives,
 };
 
 void DrawTree(Plan& plan, double share_at_voters) {
@@ -124,6 +125,7 @@ void DrawLogKept(Plan& plan) {
   // Of some ten thousand bytes: so a connection, or a source, is lost in the middle.
   plan.tuning.spool_file_bytes = 64;
   plan.snapshot_files = Rng(plan.seed, kSnapshotFiles).Chance(0.7);
+  plan.archives = Rng(plan.seed, kArchives).Chance(0.4);
   if (Rng(plan.seed, kStateParts).Chance(0.7)) plan.tuning.state_part_bytes = 1U << 10;
 }
 

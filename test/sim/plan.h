@@ -83,6 +83,7 @@ struct Plan {
   Micros watch_progress_interval = 600 * kSecond;
   std::uint64_t value_cache = 0;  // bytes of values in memory; 0: all
   bool snapshot_files = true;     // else snapshots are sent as rows
+  bool archives = false;          // two learners do, if they have such files in memory
   bool rocksdb = false;           // the real one; else rows in memory
   double operations_per_second = 60;
   std::array<bool, kFaultKinds> faults{};

@@ -7,6 +7,7 @@
 
 #include "common/api/methods.h"
 #include "common/base/check.h"
+#include "test/sim/archive/check_exports.h"
 
 namespace coppice::sim {
 namespace {
@@ -86,6 +87,7 @@ void World::Build() {
     const int parent = plan_.learner_parents[static_cast<std::size_t>(i)];
     names.upstream = parent < 0 ? std::string() : fmt::format("l{}", parent + 1);
     AddMachine(NodeRole::kLearner, fmt::format("l{}", i + 1), names);
+    machines_.back()->archive_options = archive_.OptionsFor(static_cast<std::size_t>(i));
   }
   names.upstream.clear();
   for (int i = 1; i <= plan_.proxies; ++i) {
@@ -173,6 +175,7 @@ void World::RunUntil(Time until) {
 }
 
 void World::Heal() {
+  archive_.Heal();
   faults_->Stop();
   lease_faults_->Stop();
   snapshots_.SetFaults(false);
@@ -419,6 +422,10 @@ void World::Finish(RunResult& result) {
     }
   }
   if (!failed()) stamps_->Check();
+  if (const Status exports = failed() ? OkStatus() : CheckExports(archive_, log_, coverage_);
+      !exports.ok()) {
+    Violated("archive", std::string(MessageOf(exports)));
+  }
   if (!failed()) volume_loss_.LoseQuorum();
   workload_->Count(coverage_);
   result.succeeded = workload_->Succeeded();

@@ -7,6 +7,7 @@
 #include <string>
 #include <vector>
 
+#include "test/sim/archive/archive.h"
 #include "test/sim/client.h"
 #include "test/sim/committed_log.h"
 #include "test/sim/durability.h"
@@ -87,6 +88,7 @@ class World {
   CommittedLog log_;
   Snapshots snapshots_;
   VolumeLoss volume_loss_;
+  SimArchive archive_{plan_, coverage_, /*prunes=*/true};
   std::vector<std::unique_ptr<Machine>> machines_;  // voters, learners, proxies
   std::vector<Endpoint> endpoints_;
   std::vector<std::unique_ptr<SimClient>> clients_;  // the last one is the operator's

@@ -143,6 +143,14 @@ void Applier::SaveFloor() {
   if (options_.floor != nullptr) options_.floor->Refresh(floor_);
 }
 
+std::vector<EntryPtr> Applier::Waiting() const {
+  std::vector<EntryPtr> entries;
+  for (const Batch& batch : batches_) {
+    entries.insert(entries.end(), batch.left().begin(), batch.left().end());
+  }
+  return entries;
+}
+
 Time Applier::NextDeadline() const {
   return waiting() && !lent() ? retry_at_ : kNever;
 }

@@ -94,6 +94,8 @@ class Applier {
   // The time spent applying entries, on the loop or the worker. Thread: any.
   std::uint64_t busy_us() const { return stage_.busy_us(); }
   std::size_t waiting_bytes() const { return waiting_bytes_; }
+  // The entries in memory after applied(). After Stop, the store may have some of them.
+  std::vector<EntryPtr> Waiting() const;
 
  private:
   struct Batch {

@@ -1,10 +1,12 @@
 #pragma once
 
+#include <memory>
 #include <string>
 #include <vector>
 
 #include "common/io/disk/disk.h"
 #include "common/mvcc/memory_engine.h"
+#include "common/process/host.h"
 
 // The files of a mvcc::MemoryEngine's checkpoint on a disk, for tests and the simulator.
 namespace coppice::node {
@@ -32,6 +34,19 @@ inline Status ImportMemoryFiles(io::Disk& disk, const std::string& directory,
     COPPICE_RETURN_IF_ERROR(rows.Import(bytes));
   }
   return OkStatus();
+}
+
+// Opens a checkpoint's files in memory. `disk` outlives the result.
+inline process::Storage MemoryStorage(io::Disk& disk) {
+  const auto open = [&disk](const std::string& path) -> StatusOr<std::unique_ptr<mvcc::KvEngine>> {
+    const auto rows = std::make_shared<mvcc::MemoryDisk>();
+    COPPICE_RETURN_IF_ERROR(ImportMemoryFiles(disk, path, *rows));
+    return std::make_unique<mvcc::MemoryEngine>(rows);
+  };
+  return {&disk, open, [&disk](const std::string& path) {
+            RemoveMemoryFiles(disk, path);
+            return OkStatus();
+          }};
 }
 
 }  // namespace coppice::node

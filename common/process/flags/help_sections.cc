@@ -28,6 +28,7 @@ struct HelpSection {
 };
 constexpr HelpSection kHelpSections[] = {
     {"Attaching to etcd", "attach"},
+    {"Archive", "archive"},
     {"Cluster", "cluster discovery election heartbeat learners rejoin resolver upstream zone"},
     {"Storage", "backend cache compaction corrupt gates snapshot store stores wal"},
     {"Client connections",

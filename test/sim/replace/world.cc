@@ -13,6 +13,7 @@
 
 #include "test/sim/client.h"
 #include "test/sim/machine.h"
+#include "test/sim/replace/archived_states.h"
 #include "test/sim/replace/reader.h"
 #include "test/sim/replace/writer.h"
 #include "test/sim/trace_file.h"
@@ -34,6 +35,7 @@ class ReplaceWorld {
     for (const int parent : plan_.learner_parents) {
       names.upstream = parent < 0 ? std::string() : fmt::format("l{}", parent + 1);
       Add(NodeRole::kLearner, fmt::format("l{}", survivors_.size() + 1), names);
+      survivors_.back().archive_options = archive_.OptionsFor(survivors_.size() - 1);
       if (parent >= 0) coverage_.Add("learners-below-relays");
     }
     for (int i = 1; i <= plan_.proxies; ++i) Add(NodeRole::kProxy, fmt::format("p{}", i), names);
@@ -63,6 +65,7 @@ class ReplaceWorld {
     Write(3);
     AwaitFollowers();
     CompareHashes();
+    CheckArchive();
 
     RunResult result;
     result.violations = violations_;
@@ -178,6 +181,11 @@ class ReplaceWorld {
     }
   }
 
+  void CheckArchive() {
+    const Status checked = violations_.empty() ? archived_.Check() : OkStatus();
+    if (!checked.ok()) Violated("archive", std::string(MessageOf(checked)));
+  }
+
   // --- Faults.
 
   void BeginHistory(Revision fork, bool forced = false) {
@@ -215,6 +223,7 @@ class ReplaceWorld {
       rng_.Chance(0.5) ? Disturb(machine) : coverage_.Add("survivors-undisturbed");
     }
 
+    CheckArchive();
     const Revision old_revision = histories_.current().acknowledged;
     const Index old_index = HighestIndex();
     const bool power_loss = rng_.Chance(0.3);
@@ -384,6 +393,8 @@ class ReplaceWorld {
   std::string steps_;
   Histories histories_;
   Histories::Id followed_ = 0;  // by all survivors
+  SimArchive archive_{plan_, coverage_, /*prunes=*/false};
+  ArchivedStates archived_{archive_, histories_};
   std::deque<Machine> voters_;
   std::deque<Machine> survivors_;
   std::vector<Endpoint> endpoints_;
@@ -406,6 +417,7 @@ RunResult RunReplaced(Plan plan, const RunOptions& options) {
   plan.spare_voters = 0;
   plan.faults = {};
   plan.rocksdb = false;
+  plan.archives = true;
   plan.latency = std::min<Micros>(plan.latency, 5 * kMillisecond);
   plan.jitter = std::min(plan.jitter, plan.latency);
   return ReplaceWorld(plan, options).Run();

@@ -1,0 +1,15 @@
+#pragma once
+
+#include <memory>
+
+#include "common/archive/target.h"
+#include "common/archive/targets/location.h"
+#include "common/io/disk/disk.h"
+
+namespace coppice::archive {
+
+// Returns the target at `location`, without contacting it. An S3 request that fails for a passing
+// reason is made up to `attempts` times. `disk` outlives the target. Thread: main's.
+std::shared_ptr<Target> OpenTarget(const Location& location, io::Disk& disk, int attempts = 1);
+
+}  // namespace coppice::archive

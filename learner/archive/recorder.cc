@@ -1,0 +1,79 @@
+#include "learner/archive/recorder.h"
+
+#include <algorithm>
+#include <utility>
+
+#include "common/base/mutant.h"
+#include "common/mvcc/types/stamp_entry.h"
+
+namespace coppice::learner {
+
+Recorder::Recorder(std::string chain, const Moment& moment, Revision revision)
+    : next_(moment.own), term_(moment.own.lineage.last.term) {
+  const Index last = moment.own.lineage.last.index;
+  next_.name = {archive::Kind::kSegment, std::move(chain), last, 0, last.value() + 1, revision};
+}
+
+Recorder::Recorder(const archive::Header& last)
+    : next_(last), term_(last.lineage.last.term), resuming_(true) {
+  next_.previous = last.name.ToString();
+  next_.name.number = last.name.last.value() + 1;
+  next_.digest = 0;
+}
+
+bool Recorder::Add(std::span<const EntryPtr> entries, const mvcc::ApplyOutput& out) {
+  archive::Name& name = next_.name;
+  if (entries.front()->index() > name.last + 1) return false;
+  if (entries.back()->index() <= name.last) return true;
+  entries = entries.subspan(name.last + 1 - entries.front()->index());
+  const Revision recorded = std::exchange(resuming_, false) ? name.revision : 0;
+  for (const mvcc::EventBatchPtr& batch : out.events) {
+    if (batch->revision <= recorded) continue;
+    next_.digest = archive::ExtendDigest(next_.digest, *batch);
+    name.revision = batch->revision;
+  }
+  name.revision = std::max(name.revision, out.loaded);
+  for (const EntryPtr& entry : entries) {
+    bytes_ += entry->record().size();
+    const Micros time = mvcc::TimeOfStampEntry(*entry);
+    name.time = std::max(name.time, time);
+    has_stamp_ = has_stamp_ || time != 0;
+  }
+  entries_.insert(entries_.end(), entries.begin(), entries.end());
+  name.last = entries.back()->index();
+  term_ = entries.back()->term();
+  return true;
+}
+
+bool Recorder::Contradicts(const archive::Header& own) const {
+  return archive::Contradict(next_, own) && !COPPICE_MUTANT(kResumeAnyChain);
+}
+
+std::optional<Segment> Recorder::Seal(const Moment& moment) {
+  archive::Name& name = next_.name;
+  const bool confirmed = moment.fresh_as_of != 0 && moment.own.lineage.last.index == name.last;
+  const Micros confirmed_wall = confirmed ? moment.wall - (moment.now - moment.fresh_as_of) : 0;
+  if (empty()) {
+    const Micros through = std::min(std::max(confirmed_wall, name.time), mvcc::kStampTimeMax);
+    if (!confirmed || moment.fresh_as_of < empty_due_ || through <= name.through)
+      return std::nullopt;
+    name.through = through;
+    empty_due_ = moment.now + kIdleInterval;
+  } else {
+    // More writes may follow with the last stamp's time. Stamps are preferred to the own clock.
+    name.through = std::clamp(has_stamp_ ? 0 : confirmed_wall, std::max<Micros>(name.time - 1, 0),
+                              mvcc::kStampTimeMax);
+    empty_due_ = moment.now;
+  }
+  next_.lineage = moment.own.lineage;
+  next_.lineage.last = {name.last, term_};
+  next_.sealed = moment.wall;
+  Segment segment{next_, std::exchange(entries_, {}), std::exchange(bytes_, 0), moment.fresh_as_of};
+  next_.previous = name.ToString();
+  name.number = name.last.value() + 1;
+  next_.digest = 0;
+  has_stamp_ = false;
+  return segment;
+}
+
+}  // namespace coppice::learner

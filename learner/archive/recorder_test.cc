@@ -1,0 +1,79 @@
+#include "learner/archive/recorder.h"
+
+#include <gtest/gtest.h>
+
+#include "common/mvcc/types/stamp_entry.h"
+
+namespace coppice::learner {
+namespace {
+
+constexpr Micros kRecorderWall = 1000 * kSecond;  // at the monotonic time 0
+
+class RecorderTest : public testing::Test {
+ protected:
+  // Everything through `applied` is applied, and confirmed as of `now`.
+  static Recorder::Moment At(Time now, std::uint64_t applied, std::uint64_t term_id = 1) {
+    Recorder::Moment moment{now, kRecorderWall + now, now, {}};
+    moment.own.lineage = {std::make_shared<const replica::TermStarts>(
+                              replica::TermStarts{{{Index(1), Term(1)}, Term(0), term_id}}),
+                          {Index(applied), Term(1)}};
+    return moment;
+  }
+  // Each entry has a stamp, and makes the revision of its index.
+  static bool Add(Recorder& recorder, std::uint64_t first, std::uint64_t last) {
+    std::vector<EntryPtr> entries;
+    mvcc::ApplyOutput out;
+    for (std::uint64_t index = first; index <= last; ++index) {
+      const auto number = static_cast<std::int64_t>(index);
+      entries.push_back(Entry::Make(Term(1), Index(index), RecordKind::kRegistry,
+                                    mvcc::BeginStampEntry({number})));
+      out.events.push_back(std::make_shared<const mvcc::EventBatch>(
+          mvcc::EventBatch{number, {{mvcc::Record::MakeTombstone("k", {number, 0}), {}}}}));
+    }
+    return recorder.Add(entries, out);
+  }
+
+  Recorder recorder_{archive::ChainName("l1", 1), At(0, 10), 10};
+};
+
+TEST_F(RecorderTest, LinksContiguousSegments) {
+  ASSERT_TRUE(Add(recorder_, 11, 12));
+  const Segment first = *recorder_.Seal(At(1, 12));
+  EXPECT_EQ(first.header.name,
+            (archive::Name{archive::Kind::kSegment, recorder_.chain(), Index(12), 11, 11, 12, 12}));
+  EXPECT_FALSE(Add(recorder_, 14, 14));
+  ASSERT_TRUE(Add(recorder_, 13, 13));
+  EXPECT_EQ(recorder_.Seal(At(2, 13))->header.previous, first.header.name.ToString());
+}
+
+TEST_F(RecorderTest, ConfirmsTheLastWriteOnceAndThenEveryMinute) {
+  ASSERT_TRUE(Add(recorder_, 11, 11));
+  ASSERT_TRUE(recorder_.Seal(At(kSecond, 11)));
+  Recorder::Moment cut_off = At(2 * kSecond, 11);
+  cut_off.fresh_as_of = kSecond - 1;
+  EXPECT_FALSE(recorder_.Seal(cut_off));
+  EXPECT_EQ(recorder_.Seal(At(2 * kSecond, 11))->header.name.through, kRecorderWall + 2 * kSecond);
+  EXPECT_FALSE(recorder_.Seal(At(61 * kSecond, 11)));
+  EXPECT_TRUE(recorder_.Seal(At(62 * kSecond, 11)));
+}
+
+TEST_F(RecorderTest, ResumesWithinABatch) {
+  ASSERT_TRUE(Add(recorder_, 11, 12));
+  Recorder resumed(recorder_.Seal(At(1, 12))->header);
+  EXPECT_FALSE(resumed.Seal(At(2, 5))) << "the store is still behind";
+  ASSERT_TRUE(Add(resumed, 6, 8) && resumed.resuming());
+  ASSERT_TRUE(Add(resumed, 9, 14) && Add(recorder_, 13, 14));
+  const Segment expected = *recorder_.Seal(At(3, 14));
+  const Segment found = *resumed.Seal(At(3, 14));
+  EXPECT_EQ(archive::EncodeObject(found.header, found.entries),
+            archive::EncodeObject(expected.header, expected.entries));
+}
+
+TEST_F(RecorderTest, DoesNotResumeInAnotherHistory) {
+  const Recorder resumed(recorder_.Seal(At(1, 10))->header);
+  EXPECT_FALSE(resumed.Contradicts(At(2, 3).own));
+  EXPECT_TRUE(resumed.Contradicts(At(2, 3, /*term_id=*/2).own));
+}
+
+}  // namespace
+}  // namespace coppice::learner

@@ -1,0 +1,180 @@
+#include "learner/archive/shipper.h"
+
+#include <algorithm>
+#include <utility>
+#include <vector>
+
+namespace coppice::learner {
+namespace {
+
+// A small segment counts as this much, which bounds the number of files.
+constexpr std::uint64_t kSpooledBytesMin = 64U << 10;
+
+Status WriteSegment(const SegmentSpool& spool, std::uint64_t number, const Segment& segment) {
+  return spool.Write(number, archive::EncodeObject(segment.header, segment.entries));
+}
+
+// Returns the first segment of the chain of `name` that sorts after `after`.
+StatusOr<std::optional<archive::Name>> SegmentAfter(archive::Target& target,
+                                                    const archive::Name& name,
+                                                    const std::string& after) {
+  std::optional<archive::Name> found;
+  COPPICE_RETURN_IF_ERROR(target.List(archive::FolderOf(archive::Kind::kSegment, name.chain), after,
+                                      [&found](const archive::Name& next) {
+                                        found = next;
+                                        return false;
+                                      }));
+  return found;
+}
+
+// DataLoss unless the target's log ends within the spool, or right before it.
+Status CheckContinues(archive::Target& target, const SegmentSpool::Contents& spooled) {
+  const archive::Name& last = spooled.last.name;
+  COPPICE_ASSIGN_OR_RETURN(const auto later, SegmentAfter(target, last, last.ToString()));
+  if (later) return MakeStatus(StatusCode::kDataLoss, "the learner's spool was out of date");
+  std::string previous = spooled.first.previous;
+  if (previous.empty()) return OkStatus();
+  previous.pop_back();
+  COPPICE_ASSIGN_OR_RETURN(const auto joint, SegmentAfter(target, spooled.first.name, previous));
+  if (joint) return OkStatus();
+  return MakeStatus(StatusCode::kDataLoss, "the learner's spool did not continue the archive");
+}
+
+}  // namespace
+
+Shipper::Shipper(process::Runtime& runtime, Uploader& uploader, SegmentSpool spool,
+                 const Limits& limits, Events events)
+    : uploader_(uploader),
+      spool_(std::move(spool)),
+      limits_(limits),
+      events_(std::move(events)),
+      worker_(
+          runtime.host().MakeWorker(runtime.core(), "spool", process::Host::Urgency::kOneWaits)) {}
+
+StatusOr<std::optional<archive::Header>> Shipper::Recover() {
+  COPPICE_ASSIGN_OR_RETURN(recovered_, spool_.Recover());
+  for (const SegmentSpool::File& file : std::exchange(recovered_.files, {})) {
+    Push({file.number, file.bytes});
+  }
+  return idle() ? std::nullopt : std::optional(recovered_.last);
+}
+
+void Shipper::Push(Item item) {
+  item.bytes = std::max(item.bytes, kSpooledBytesMin);
+  bytes_ += item.bytes;
+  next_number_ = item.number + 1;
+  queue_.push_back(std::move(item));
+}
+
+void Shipper::Resume() {
+  const auto base_time = std::make_shared<Micros>();
+  const auto check = [spooled = recovered_, base_time](archive::Target& target) {
+    COPPICE_RETURN_IF_ERROR(CheckContinues(target, spooled));
+    return target.List(archive::FolderOf(archive::Kind::kBase, spooled.last.name.chain), "",
+                       [&base_time](const archive::Name& base) {
+                         *base_time = base.through;
+                         return true;
+                       });
+  };
+  uploader_.Run(check, [this, base_time](const Status& status) {
+    if (!status.ok()) return Drop(std::string(MessageOf(status)));
+    events_.checked(*base_time);
+    UploadNext();
+  });
+}
+
+Status Shipper::Add(Segment segment) {
+  const std::uint64_t bytes = segment.bytes;
+  if (bytes_ >= limits_.spool_bytes || unwritten_bytes_ >= limits_.memory_bytes) {
+    return MakeStatus(StatusCode::kResourceExhausted,
+                      bytes_ >= limits_.spool_bytes
+                          ? "the target was too slow or unreachable, and the spool was full"
+                          : "the learner's disk was too slow for the spool");
+  }
+  const std::uint64_t number = next_number_;
+  const Time fresh_as_of = segment.fresh_as_of;
+  const auto shared = std::make_shared<const Segment>(std::move(segment));
+  Push({number, bytes, fresh_as_of, shared});
+  unwritten_bytes_ += bytes;
+  const auto status = std::make_shared<Status>();
+  worker_->Run([this, number, shared, status] { *status = WriteSegment(spool_, number, *shared); },
+               [this, number, bytes, status] {
+                 unwritten_bytes_ -= bytes;
+                 Written(number, *status);
+               });
+  return OkStatus();
+}
+
+void Shipper::Written(std::uint64_t number, const Status& status) {
+  const auto item = std::ranges::lower_bound(queue_, number, {}, &Item::number);
+  if (item == queue_.end() || item->number != number) return;
+  if (!status.ok())
+    return Drop("the learner could not write to its spool: " + std::string(MessageOf(status)));
+  // Freeing thousands of entries is left to the worker.
+  worker_->Run([segment = std::move(item->unwritten)] {}, [] {});
+  UploadNext();
+}
+
+void Shipper::UploadNext() {
+  if (uploader_.busy() || queue_.empty() || queue_.front().unwritten != nullptr) return;
+  const auto upload = [spool = spool_, number = queue_.front().number](archive::Target& target) {
+    COPPICE_ASSIGN_OR_RETURN(const archive::Object object, spool.Read(number));
+    return target.Put(object.header.name, object.bytes);
+  };
+  uploader_.Run(upload, [this](const Status& status) {
+    if (status.ok()) return Uploaded();
+    Drop("the learner's spool was damaged: " + std::string(MessageOf(status)));
+  });
+}
+
+void Shipper::Uploaded() {
+  const Item item = std::move(queue_.front());
+  queue_.pop_front();
+  bytes_ -= item.bytes;
+  shipped_as_of_ = item.fresh_as_of;
+  if (const std::uint64_t number = std::exchange(kept_number_, item.number); number != 0) {
+    worker_->Run([this, number] { spool_.Remove(number); }, [] {});
+  }
+  UploadNext();
+  events_.shipped();
+}
+
+void Shipper::Clear() {
+  uploader_.Abandon();
+  // The newest go first, so that a crash meanwhile leaves no hole.
+  std::vector<std::uint64_t> numbers;
+  for (; !queue_.empty(); queue_.pop_back()) numbers.push_back(queue_.back().number);
+  numbers.push_back(std::exchange(kept_number_, 0));
+  bytes_ = 0;
+  worker_->Run(
+      [this, numbers = std::move(numbers)] {
+        for (const std::uint64_t number : numbers) spool_.Remove(number);
+      },
+      [] {});
+}
+
+void Shipper::Drop(const std::string& why) {
+  Clear();
+  events_.dropped(why);
+}
+
+void Shipper::PollDisk(std::function<void(std::uint64_t)> done) {
+  if (std::exchange(polling_, true)) return;
+  const auto free_bytes = std::make_shared<std::uint64_t>();
+  worker_->Run([this, free_bytes] { *free_bytes = spool_.FreeBytes(); },
+               [this, free_bytes, done = std::move(done)] {
+                 polling_ = false;
+                 done(*free_bytes);
+               });
+}
+
+void Shipper::Finish(std::optional<Segment> last) {
+  worker_.reset();
+  if (last) Push({next_number_, 0, 0, std::make_shared<const Segment>(*std::move(last))});
+  for (const Item& item : queue_) {
+    if (item.unwritten != nullptr && !WriteSegment(spool_, item.number, *item.unwritten).ok())
+      return;
+  }
+}
+
+}  // namespace coppice::learner

@@ -1,0 +1,73 @@
+#include "learner/archive/uploader.h"
+
+#include <algorithm>
+#include <utility>
+
+#include "common/base/check.h"
+#include "common/base/log.h"
+
+namespace coppice::learner {
+namespace {
+
+constexpr Micros kUploadPauseMin = 100 * kMillisecond;
+constexpr Micros kUploadPauseMax = 10 * kSecond;
+constexpr Micros kUploadLogInterval = 60 * kSecond;
+
+}  // namespace
+
+Uploader::Uploader(process::Runtime& runtime, std::shared_ptr<archive::Target> target,
+                   metrics::Counter& errors)
+    : loop_(runtime.core()),
+      target_(std::move(target)),
+      errors_(errors),
+      rng_(runtime.host().RandomId()),
+      worker_(runtime.host().MakeWorker(loop_, "upload", process::Host::Urgency::kNobodyWaits)) {}
+
+Uploader::~Uploader() {
+  Abandon();
+}
+
+void Uploader::Start(Job job, Done done, bool retries) {
+  COPPICE_CHECK(!busy());
+  job_ = std::move(job);
+  done_ = std::move(done);
+  retries_ = retries;
+  if (!running_) Try();
+}
+
+void Uploader::Abandon() {
+  if (timer_ != 0) loop_.Cancel(std::exchange(timer_, 0));
+  job_ = nullptr;
+  done_ = nullptr;
+  abandoned_ = running_;
+}
+
+void Uploader::Try() {
+  timer_ = 0;
+  running_ = true;
+  const auto status = std::make_shared<Status>();
+  worker_->Run([job = job_, target = target_, status] { *status = job(*target); },
+               [this, status] { Finished(*status); });
+}
+
+void Uploader::Finished(const Status& status) {
+  running_ = false;
+  if (std::exchange(abandoned_, false)) {
+    if (busy()) Try();
+    return;
+  }
+  if (!status.ok()) errors_.Add();
+  if (status.ok() || archive::IsDamage(status) || !retries_) {
+    pause_ = 0;
+    job_ = nullptr;
+    return std::exchange(done_, nullptr)(status);
+  }
+  if (loop_.now() >= next_log_) {
+    next_log_ = loop_.now() + kUploadLogInterval;
+    COPPICE_LOG(kWarn, "cannot write to the archive, and will retry: {}", MessageOf(status));
+  }
+  pause_ = std::clamp(2 * pause_, kUploadPauseMin, kUploadPauseMax);
+  timer_ = loop_.RunAt(loop_.now() + rng_.Between(pause_ / 2, pause_), [this] { Try(); });
+}
+
+}  // namespace coppice::learner
