@@ -17,12 +17,13 @@ coppice_library(ctl
     history/reader.cc history/recovery.cc history/replay.cc history/span_flags.cc history/spool.cc
     history/space_budget.cc history/space_guard.cc history/space_probe.cc
     history/undo_command.cc history/writer.cc
-    history/times.cc
+    history/times.cc backup_output.cc
+    archive/archived_history.cc archive/open_archive.cc archive/scratch_directory.cc
     offline/overlay_engine.cc offline/replay_log.cc offline/stopped_node.cc input_text.cc
     # These use nlohmann::json, which is compiled once if they share a unity source.
     cluster_problems.cc du_command.cc printer_json.cc top_text.cc history/diff_command.cc
-    history/history_command.cc history/summary.cc
-  DEPS client backup process mvcc_rocksdb state wal disk base nlohmann_json::nlohmann_json absl::strings
+    history/history_command.cc history/summary.cc archive/archive_commands.cc
+  DEPS client archive_s3 backup process mvcc_rocksdb state wal disk base nlohmann_json::nlohmann_json absl::strings
        io OpenSSL::SSL)
 
 coppice_binary(coppicectl

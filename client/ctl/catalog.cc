@@ -22,7 +22,7 @@ std::vector<std::string> MatchingNames(const Commands& commands, const std::stri
     // etcdctl lacks these, so `snapshot s` has to mean `snapshot save`, `r` `role`, and `t` `txn`.
     std::erase_if(names, [&](const std::string& name) {
       return name == "read-lease" || name == "top" || name == "history" || name == "undo" ||
-             IsOffline(ExtendPath(path, name));
+             (path == "snapshot" && IsOffline(ExtendPath(path, name)));
     });
   }
   return names;
@@ -52,12 +52,13 @@ void AddConnectionFlags(FlagSet& flags, Options& options) {
 Commands AllCommands() {
   Commands out;
   for (const auto add :
-       {AddKvCommands,        AddTxnCommand,      AddWatchCommand,      AddHistoryCommand,
-        AddDiffCommand,       AddUndoCommand,     AddLeaseCommands,     AddLockCommands,
-        AddEndpointCommands,  AddClusterCommands, AddTopCommand,        AddMemberCommands,
-        AddReadLeaseCommands, AddDuCommand,       AddAttachCommands,    AddMaintenanceCommands,
-        AddSnapshotCommands,  AddMirrorCommand,   AddCheckCommands,     AddAuthCommands,
-        AddUserCommands,      AddRoleCommands,    AddCompletionCommand, AddHelpCommands}) {
+       {AddKvCommands,        AddTxnCommand,      AddWatchCommand,   AddHistoryCommand,
+        AddDiffCommand,       AddUndoCommand,     AddLeaseCommands,  AddLockCommands,
+        AddEndpointCommands,  AddClusterCommands, AddTopCommand,     AddMemberCommands,
+        AddReadLeaseCommands, AddDuCommand,       AddAttachCommands, AddMaintenanceCommands,
+        AddSnapshotCommands,  AddArchiveCommands, AddMirrorCommand,  AddCheckCommands,
+        AddAuthCommands,      AddUserCommands,    AddRoleCommands,   AddCompletionCommand,
+        AddHelpCommands}) {
     add(out);
   }
   return out;

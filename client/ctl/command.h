@@ -57,6 +57,7 @@ void AddMemberCommands(Commands& out);
 void AddReadLeaseCommands(Commands& out);
 void AddAttachCommands(Commands& out);
 void AddSnapshotCommands(Commands& out);
+void AddArchiveCommands(Commands& out);
 void AddMirrorCommand(Commands& out);
 void AddAuthCommands(Commands& out);
 void AddUserCommands(Commands& out);

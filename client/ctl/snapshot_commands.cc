@@ -1,10 +1,8 @@
 #include <fmt/format.h>
-#include <unistd.h>
 
 #include <algorithm>
 #include <boost/interprocess/file_mapping.hpp>
 #include <boost/interprocess/mapped_region.hpp>
-#include <cerrno>
 #include <chrono>
 #include <cstdio>
 #include <filesystem>
@@ -13,6 +11,7 @@
 #include <optional>
 #include <system_error>
 
+#include "client/ctl/backup_output.h"
 #include "client/ctl/command.h"
 #include "client/ctl/history/extract.h"
 #include "client/ctl/input_text.h"
@@ -96,53 +95,6 @@ class Backup {
   std::optional<EtcdReader> reader_;
 };
 
-// Writes a file that takes its name once it is whole, so that none is ever taken for one that is.
-class Download {
- public:
-  static StatusOr<std::unique_ptr<Download>> Begin(io::Disk& disk, const std::string& path) {
-    std::unique_ptr<Download> begun(new Download(disk, path));
-    (void)disk.Remove(begun->part_);  // A leftover file would keep its mode.
-    COPPICE_ASSIGN_OR_RETURN(begun->file_, disk.Open(begun->part_, io::Disk::Mode::kCreateNew));
-    return begun;
-  }
-  ~Download() {
-    if (file_ != nullptr) (void)disk_.Remove(part_);
-  }
-  Download(const Download&) = delete;
-  Download& operator=(const Download&) = delete;
-
-  Status Add(std::string_view piece) {
-    COPPICE_RETURN_IF_ERROR(file_->WriteAt(size_, piece));
-    size_ += piece.size();
-    return OkStatus();
-  }
-  Status Finish() {
-    COPPICE_RETURN_IF_ERROR(file_->Sync());
-    COPPICE_RETURN_IF_ERROR(disk_.Rename(part_, path_));
-    file_ = nullptr;
-    const std::size_t slash = path_.rfind('/');
-    return disk_.SyncDirectory(slash == std::string::npos ? "." : path_.substr(0, slash + 1));
-  }
-
- private:
-  Download(io::Disk& disk, std::string path)
-      : disk_(disk), path_(std::move(path)), part_(path_ + ".part") {}
-
-  io::Disk& disk_;
-  const std::string path_;
-  const std::string part_;
-  std::unique_ptr<io::File> file_;  // null once it has its name
-  std::uint64_t size_ = 0;
-};
-
-Status WriteToStdout(std::string_view piece) {
-  if (std::fwrite(piece.data(), 1, piece.size(), stdout) == piece.size() &&
-      std::fflush(stdout) == 0) {
-    return OkStatus();
-  }
-  return MakeStatus(StatusCode::kUnavailable, std::generic_category().message(errno));
-}
-
 // Whether a new file at `path` would be in `directory` or below it.
 bool IsInside(const std::string& path, const std::string& directory) {
   namespace fs = std::filesystem;
@@ -185,7 +137,7 @@ class SaveCommand final : public Command {
             login, "stop the node and run `coppicectl snapshot save --data-dir=DIR FILE`");
       }
       std::string version;
-      const Status saved = Save(path, [&](const BackupSink& add) {
+      const Status saved = SaveBackup(path, to_stdout_, [&](const BackupSink& add) {
         return Fetch(stubs, context.options, login.reply, add, version);
       });
       if (!saved.ok()) return Failure{kExitInterrupted, Named(path, saved)->message};
@@ -200,8 +152,7 @@ class SaveCommand final : public Command {
  private:
   static Outcome CheckStdout(const std::vector<std::string>& arguments) {
     if (!arguments.empty()) return BadArgs("snapshot save takes a filename or --stdout, not both");
-    if (isatty(STDOUT_FILENO) != 1) return {};
-    return BadArgs("a backup is binary and standard output is a terminal: redirect it");
+    return RequireRedirectedStdout();
   }
 
   Outcome RunOffline(const std::string& path) const {
@@ -214,21 +165,12 @@ class SaveCommand final : public Command {
     const auto node = StoppedNode::Open(data_dir_, without_log_);
     if (!node.ok()) return Named(data_dir_, node.status());
     for (const std::string& text : node->warnings()) fmt::print(stderr, "Warning: {}\n", text);
-    const Status saved = Save(path, [&](const BackupSink& add) { return node->WriteBackup(add); });
+    const Status saved =
+        SaveBackup(path, to_stdout_, [&](const BackupSink& add) { return node->WriteBackup(add); });
     if (!saved.ok()) return Failure{kExitInterrupted, Named(path, saved)->message};
     if (!to_stdout_) fmt::print("Snapshot saved at {}\n", path);
     fmt::print(to_stdout_ ? stderr : stdout, "{}\n", node->Summary());
     return {};
-  }
-
-  Status Save(const std::string& path,
-              const std::function<Status(const BackupSink&)>& source) const {
-    if (to_stdout_) return source(WriteToStdout);
-    io::PosixDisk disk;
-    COPPICE_ASSIGN_OR_RETURN(const auto download, Download::Begin(disk, path));
-    const auto add = [&](std::string_view piece) { return download->Add(piece); };
-    COPPICE_RETURN_IF_ERROR(source(add));
-    return download->Finish();
   }
 
   static Status Fetch(const Stubs& stubs, const Options& options, const std::string& token,

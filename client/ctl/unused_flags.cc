@@ -33,11 +33,11 @@ bool IsUnusedBy(std::string_view command, std::string_view write_out, std::strin
   if (IsOneOf(command, {"undo", "snapshot extract"})) {
     return flag == "write-out" && write_out != "simple";
   }
-  const bool fixed_output =
-      IsOneOf(command, {"snapshot save", "snapshot restore", "compaction", "make-mirror",
-                        "auth enable", "auth disable", "defrag", "check perf", "check datascale",
-                        "read-lease add", "read-lease remove", "read-lease duration",
-                        "attach cutover", "attach abort", "snapshot save --data-dir"});
+  const bool fixed_output = IsOneOf(
+      command, {"snapshot save", "snapshot restore", "compaction", "make-mirror", "auth enable",
+                "auth disable", "defrag", "check perf", "check datascale", "read-lease add",
+                "read-lease remove", "read-lease duration", "attach cutover", "attach abort",
+                "snapshot save --data-dir", "archive export", "archive verify"});
   if (flag == "write-out") return fixed_output && write_out != "simple";
   const bool shows_hex = IsOneOf(write_out, {"simple", "fields"}) ||
                          (write_out == "json" && command.starts_with("member ")) ||
@@ -76,7 +76,9 @@ std::vector<std::string> UnusedFlags(std::string_view command, std::string_view 
 }
 
 bool IsOffline(std::string_view command) {
-  return IsOneOf(command, {"snapshot restore", "snapshot status", "snapshot save --data-dir"});
+  return IsOneOf(command,
+                 {"snapshot restore", "snapshot status", "snapshot save --data-dir",
+                  "history --archive", "archive status", "archive export", "archive verify"});
 }
 
 bool UsesConsistencyFlags(std::string_view command) {

@@ -5,6 +5,7 @@
 #include <memory>
 #include <utility>
 
+#include "client/ctl/archive/archived_history.h"
 #include "client/ctl/history/plan.h"
 #include "client/ctl/history/replay.h"
 #include "client/ctl/history/span_flags.h"
@@ -34,6 +35,9 @@ class HistoryCommand final : public Command {
   std::string summary() const override {
     return "Lists recent revisions, and what each put or deleted";
   }
+  std::string variant() const override {
+    return archive_.target.url.empty() ? name() : name() + " --archive";
+  }
   void AddFlags(FlagSet& flags) override {
     span_.Add(flags);
     flags.Int("rev", &start_, "list from this revision on, instead of the newest");
@@ -47,6 +51,9 @@ class HistoryCommand final : public Command {
     flags.Text("by", &filter_.user, "only revisions that this user wrote; needs the root role");
     flags.RequireSingleValue();
     flags.Bool("follow", &follow_, "keep listing new revisions as they are written");
+    flags.Text("archive", &archive_.target.url, "read this archive instead of a cluster");
+    flags.RequireSingleValue();
+    archive_.Add(flags);
   }
 
   Outcome Run(Context& context, const std::vector<std::string>& arguments) override {
@@ -54,17 +61,24 @@ class HistoryCommand final : public Command {
     KeySpan span;
     if (Outcome failed = span_.Build(arguments, span)) return failed;
     if (Outcome failed = RequireSimpleOrJson(context.options)) return failed;
-    HistoryReader reader(context, std::move(span));
-    if (Outcome failed = reader.Refresh()) return failed;
-    if (Outcome failed = CheckStampsAreShown(reader, filter_)) return failed;
-    if (start_ == 0 && since_.empty() && !follow_) return ListNewest(reader, context.options);
-    Revision first = 0;
-    if (Outcome failed = FindFirst(context.session, reader, first)) return failed;
     std::int64_t listed = 0;
     const TakeSummary print = [&](const RevisionSummary& found) {
       PrintRevision(found, context.options);
       return ++listed < limit_ && (!follow_ || std::fflush(stdout) == 0);
     };
+    if (!archive_.target.url.empty()) {
+      Outcome failed = ListArchived(archive_, {span, start_, since_time_}, filter_, print);
+      if (!failed && listed == 0) HintAtPrefix(span, context.options);
+      return failed;
+    }
+    HistoryReader reader(context, std::move(span));
+    if (Outcome failed = reader.Refresh()) return failed;
+    if (StampsResponse none; filter_.stamps) {
+      if (Outcome failed = AskServerForStamps(reader, filter_)({}, none)) return failed;
+    }
+    if (start_ == 0 && since_.empty() && !follow_) return ListNewest(reader, context.options);
+    Revision first = 0;
+    if (Outcome failed = FindFirst(context.session, reader, first)) return failed;
     if (follow_) return Follow(context.session, reader, first, print);
     Outcome failed = Summarize(reader, first, reader.current(), print);
     if (!failed && listed == 0) HintAtPrefix(reader.span(), context.options);
@@ -81,6 +95,11 @@ class HistoryCommand final : public Command {
       return BadArgs("--rev, --keys and --min-deletes must not be negative");
     }
     if (start_ != 0 && !since_.empty()) return BadArgs("give either --rev or --since");
+    const bool archived = !archive_.target.url.empty();
+    if (archived && (follow_ || (start_ == 0 && since_.empty()))) {
+      return BadArgs("--archive needs --since or --rev, and cannot --follow");
+    }
+    if (!archived && !archive_.history.empty()) return BadArgs("--history needs --archive");
     filter_.stamps = filter_.stamps || follow_ || !since_.empty() || !filter_.user.empty();
     return since_.empty() ? Outcome() : ReadTime(since_, since_time_);
   }
@@ -124,7 +143,7 @@ class HistoryCommand final : public Command {
       create.set_range_end(reader.span().end);
       create.set_start_revision(next);
       const auto watcher = reader.client().Watch(create, HistoryReader::Linearizable());
-      Summarizer summarizer(reader, filter_, counted);
+      Summarizer summarizer(AskServerForStamps(reader, filter_), filter_, counted);
       etcdserverpb::WatchResponse response;
       while (watcher->Next(response)) {
         for (const mvccpb::Event& event : response.events()) {
@@ -182,7 +201,7 @@ class HistoryCommand final : public Command {
   // Calls `take` for each matching revision, until it returns false.
   Outcome Summarize(HistoryReader& reader, Revision first, Revision last,
                     const TakeSummary& take) const {
-    Summarizer summarizer(reader, filter_, take);
+    Summarizer summarizer(AskServerForStamps(reader, filter_), filter_, take);
     const ReplayOptions replay{
         .span = reader.span(), .first = first, .last = last, .force = force_};
     Outcome failed = ReplayHistory(
@@ -191,6 +210,7 @@ class HistoryCommand final : public Command {
   }
 
   SpanFlags span_;
+  ArchiveFlags archive_;
   SummaryFilter filter_;
   std::int64_t start_ = 0;
   std::int64_t limit_ = kLimitNotGiven;

@@ -10,17 +10,17 @@
 namespace coppice::ctl {
 namespace {
 
-std::string SpoolDirectory() {
-  const char* const set = std::getenv("TMPDIR");
-  return set != nullptr && *set != '\0' ? set : "/tmp";
-}
-
 Failure SpoolFailure(int error) {
   return Error(fmt::format("cannot keep the values in a temporary file in {}: {}; set TMPDIR",
-                           SpoolDirectory(), std::generic_category().message(error)));
+                           TemporaryDirectory(), std::generic_category().message(error)));
 }
 
 }  // namespace
+
+std::string TemporaryDirectory() {
+  const char* const set = std::getenv("TMPDIR");
+  return set != nullptr && *set != '\0' ? set : "/tmp";
+}
 
 Spool::~Spool() {
   if (file_ >= 0) close(file_);
@@ -35,7 +35,7 @@ Outcome Spool::Add(std::string_view value, Place& place) {
     return {};
   }
   if (file_ < 0) {
-    std::string path = SpoolDirectory() + "/coppicectl-XXXXXX";
+    std::string path = TemporaryDirectory() + "/coppicectl-XXXXXX";
     file_ = mkstemp(path.data());
     if (file_ < 0) return SpoolFailure(errno);
     unlink(path.c_str());

@@ -9,6 +9,9 @@
 
 namespace coppice::ctl {
 
+// Returns $TMPDIR, or else /tmp.
+std::string TemporaryDirectory();
+
 // Spool stores values until they are written. The first `memory_bytes` stay in memory, and the rest
 // go to an unlinked file in $TMPDIR that only the user can read. Thread: one.
 class Spool {

@@ -78,9 +78,8 @@ void PrintRevision(const RevisionSummary& summary, const Options& options) {
   if (more > 0) fmt::print("  ... and {} more\n", more);
 }
 
-Outcome CheckStampsAreShown(HistoryReader& reader, const SummaryFilter& filter) {
-  StampsResponse reply;
-  return filter.stamps ? AskForStamps(reader, filter, {}, reply) : Outcome();
+AskStamps AskServerForStamps(HistoryReader& reader, const SummaryFilter& filter) {
+  return std::bind_front(AskForStamps, std::ref(reader), std::cref(filter));
 }
 
 bool Summarizer::Add(const mvccpb::Event& event) {
@@ -137,7 +136,7 @@ Outcome Summarizer::FetchStamps() {
     change.set_revision(summary.revision);
   }
   StampsResponse reply;
-  if (Outcome failed = AskForStamps(reader_, filter_, request, reply)) return failed;
+  if (Outcome failed = ask_(request, reply)) return failed;
   int at = 0;
   for (RevisionSummary& summary : closed_) {
     summary.stamp = reply.stamps(at++);

@@ -4,6 +4,7 @@
 #include <functional>
 #include <optional>
 #include <string>
+#include <utility>
 #include <vector>
 
 #include "client/ctl/history/reader.h"
@@ -32,18 +33,20 @@ struct SummaryFilter {
   bool stamps = false;
   std::string user{};  // empty: any; needs `stamps`
 };
-// Fails if the server cannot, or will not, show what the filter needs.
-Outcome CheckStampsAreShown(HistoryReader& reader, const SummaryFilter& filter);
+// Answers with one stamp for each change.
+using AskStamps = std::function<Outcome(const StampsRequest&, StampsResponse&)>;
+// Asks the server. The call fails if that cannot, or will not, show what the filter needs.
+AskStamps AskServerForStamps(HistoryReader& reader, const SummaryFilter& filter);
 
 // Returns false if no more are wanted.
 using TakeSummary = std::function<bool(const RevisionSummary&)>;
 
 // Summarizer groups events by revision, fetches their stamps in batches, and passes on the
-// revisions that match. Thread: one; calls block. Its arguments outlive it.
+// revisions that match. Thread: one; calls block. The references outlive it.
 class Summarizer {
  public:
-  Summarizer(HistoryReader& reader, const SummaryFilter& filter, const TakeSummary& take)
-      : reader_(reader), filter_(filter), take_(take) {}
+  Summarizer(AskStamps ask, const SummaryFilter& filter, const TakeSummary& take)
+      : ask_(std::move(ask)), filter_(filter), take_(take) {}
 
   // Returns false once no more events are wanted, or after a failure that Flush will return.
   bool Add(const mvccpb::Event& event);
@@ -55,7 +58,7 @@ class Summarizer {
   void Deliver();
   Outcome FetchStamps();
 
-  HistoryReader& reader_;
+  const AskStamps ask_;
   const SummaryFilter& filter_;
   const TakeSummary& take_;
   RevisionSummary open_;

@@ -12,6 +12,7 @@
 #include "common/backup/etcd_file.h"
 #include "common/io/disk/posix_disk.h"
 #include "common/mvcc/attach_codec.h"
+#include "common/mvcc/checkpoint.h"
 #include "common/mvcc/generation.h"
 #include "common/mvcc/rocksdb/rocksdb_reader.h"
 #include "common/mvcc/rows.h"
@@ -120,6 +121,15 @@ StatusOr<StoppedNode> StoppedNode::Open(const std::string& data_dir, bool withou
   }
   if (skips_log || folder == data_dir) node.WarnOfLostEntries(disk, folder);
   if (node.last_.revision == 1) node.warnings_.emplace_back("this store has no keys");
+  return node;
+}
+
+StatusOr<StoppedNode> StoppedNode::OfRows(std::shared_ptr<const mvcc::KvSnapshot> rows) {
+  StoppedNode node;
+  COPPICE_ASSIGN_OR_RETURN(node.flushed_, mvcc::ReadAppliedMark(*rows));
+  node.last_ = node.flushed_;
+  node.rows_ = std::move(rows);
+  COPPICE_RETURN_IF_ERROR(node.CheckAttachment());
   return node;
 }
 

@@ -1,19 +1,15 @@
 #pragma once
 
-#include <functional>
 #include <memory>
 #include <string>
-#include <string_view>
 #include <vector>
 
+#include "client/ctl/backup_output.h"
 #include "common/io/disk/disk.h"
 #include "common/mvcc/meta.h"
 #include "common/mvcc/store.h"
 
 namespace coppice::ctl {
-
-// Takes the next piece of a backup file.
-using BackupSink = std::function<Status(std::string_view)>;
 
 // Returns the paths of the stores that a learner has kept in `data_dir`.
 std::vector<std::string> KeptStoresIn(const std::string& data_dir);
@@ -26,6 +22,8 @@ class StoppedNode {
   // Fails if the directory is in use, is not a node's, is corrupt or has no data. The message is
   // meant to follow the directory's name. `without_log` reads a voter's store alone.
   static StatusOr<StoppedNode> Open(const std::string& data_dir, bool without_log);
+  // The same for a store that the caller has open, and no longer changes.
+  static StatusOr<StoppedNode> OfRows(std::shared_ptr<const mvcc::KvSnapshot> rows);
 
   Status WriteBackup(const BackupSink& add) const;
   // One line with the revision and the applied index.

@@ -1,0 +1,226 @@
+#include <fmt/format.h>
+
+#include <cstdio>
+#include <nlohmann/json.hpp>
+#include <set>
+
+#include "client/ctl/archive/open_archive.h"
+#include "client/ctl/backup_output.h"
+#include "client/ctl/command.h"
+#include "client/ctl/history/span_flags.h"
+#include "client/ctl/history/times.h"
+#include "client/ctl/input_text.h"
+#include "client/ctl/offline/stopped_node.h"
+#include "client/ctl/text.h"
+#include "common/archive/restore.h"
+
+namespace coppice::ctl {
+namespace {
+
+// ArchiveCommand is a command whose first argument is an archive's URL.
+class ArchiveCommand : public Command {
+ public:
+  std::string usage() const override { return "<url>"; }
+  void AddFlags(FlagSet& flags) override { flags_.Add(flags); }
+
+ protected:
+  Outcome Open(const std::vector<std::string>& arguments, std::size_t wanted = 1) {
+    if (arguments.size() != wanted) return BadArgs(fmt::format("{} expects {}", name(), usage()));
+    flags_.target.url = arguments.front();
+    for (const std::string& argument : arguments) WarnOfStrayCharacters("an argument", argument);
+    return archive_.Open(flags_);
+  }
+  OpenArchive& archive() { return archive_; }
+
+ private:
+  ArchiveFlags flags_;
+  OpenArchive archive_;
+};
+
+class ArchiveStatusCommand final : public ArchiveCommand {
+ public:
+  std::string name() const override { return "archive status"; }
+  std::string summary() const override {
+    return "Lists the times that an archive can restore, and its gaps";
+  }
+
+  Outcome Run(Context& context, const std::vector<std::string>& arguments) override {
+    if (Outcome failed = RequireSimpleOrJson(context.options)) return failed;
+    if (Outcome failed = Open(arguments)) return failed;
+    bool whole = true;
+    for (const archive::History& history : archive().histories()) {
+      const auto coverage = archive::ReadCoverage(archive().target(), history);
+      if (!coverage.ok()) return ErrorOf(coverage.status());
+      (context.options.write_out == "json" ? PrintJson : PrintText)(history, *coverage);
+      whole = whole && coverage->missing.empty();
+    }
+    return whole ? Outcome() : Error("objects are missing");
+  }
+
+ private:
+  static std::set<std::string> LearnersOf(const archive::History& history) {
+    std::set<std::string> learners;
+    for (const archive::Chain& chain : history.chains) {
+      learners.insert(chain.end.chain.substr(0, chain.end.chain.find('/')));
+    }
+    return learners;
+  }
+
+  static void PrintText(const archive::History& history, const archive::Coverage& coverage) {
+    fmt::print("{}, archived by {}\n", HistoryTitle(history), fmt::join(LearnersOf(history), ", "));
+    for (const archive::Stretch& stretch : coverage.stretches) {
+      if (&stretch != coverage.stretches.data()) {
+        fmt::print("  gap{}{}\n", stretch.why_after_gap.empty() ? "" : ": ",
+                   EscapeControls(stretch.why_after_gap));
+      }
+      fmt::print("  {} to {}\n", EndText(stretch.first), EndText(stretch.last));
+    }
+    for (const Status& missing : coverage.missing) fmt::print("  {}\n", MessageOf(missing));
+  }
+
+  static void PrintJson(const archive::History& history, const archive::Coverage& coverage) {
+    using Json = nlohmann::ordered_json;
+    Json out = {{"history", history.id},
+                {"cluster_id", history.chains.front().newest.cluster_id},
+                {"learners", LearnersOf(history)},
+                {"restorable", Json::array()},
+                {"missing", Json::array()}};
+    for (const archive::Stretch& stretch : coverage.stretches) {
+      Json item = {{"from", TimeText(archive::EndTimeOf(stretch.first))},
+                   {"from_revision", stretch.first.revision},
+                   {"to", TimeText(archive::EndTimeOf(stretch.last))},
+                   {"to_revision", stretch.last.revision}};
+      if (!stretch.why_after_gap.empty()) item["gap_before"] = stretch.why_after_gap;
+      out["restorable"].push_back(item);
+    }
+    for (const Status& missing : coverage.missing) out["missing"].push_back(MessageOf(missing));
+    fmt::print("{}\n", out.dump(-1, ' ', false, Json::error_handler_t::replace));
+  }
+};
+
+class ArchiveExportCommand final : public ArchiveCommand {
+ public:
+  std::string name() const override { return "archive export"; }
+  std::string usage() const override { return "<url> <filename>"; }
+  std::string summary() const override {
+    return "Saves a backup of a moment in an archive; by default, of its last";
+  }
+  void AddFlags(FlagSet& flags) override {
+    AddTimeFlag(flags, "as-of", &as_of_, "the state at this time");
+    flags.Int("rev", &goal_.revision, "the state right after this revision");
+    flags.Bool("stdout", &to_stdout_, "write the backup to standard output instead of a file");
+    ArchiveCommand::AddFlags(flags);
+  }
+
+  Outcome Run(Context& /*context*/, const std::vector<std::string>& arguments) override {
+    if (Outcome failed = CheckFlags(arguments)) return failed;
+    if (Outcome failed = Open(arguments, to_stdout_ ? 1 : 2)) return failed;
+    const archive::History* history = nullptr;
+    const auto fits = [this](const archive::History& each) {
+      return (goal_.time == 0 && goal_.revision == 0) || archive::Spans(each, goal_);
+    };
+    if (Outcome failed = archive().Choose(fits, history)) return failed;
+    // The file is created first, so that a wrong path fails before the replay.
+    const std::string path = to_stdout_ ? "standard output" : arguments.back();
+    const Status saved =
+        SaveBackup(path, to_stdout_, [&](const BackupSink& add) { return Export(*history, add); });
+    archive().ClearProgress();
+    if (!saved.ok()) return ErrorOf(saved);
+    if (!to_stdout_) fmt::print("Snapshot saved at {}\n", path);
+    fmt::print(to_stdout_ ? stderr : stdout, "{}\n", result_);
+    return {};
+  }
+
+ private:
+  Outcome CheckFlags(const std::vector<std::string>& arguments) {
+    if (goal_.revision < 0) return BadArgs("--rev must not be negative");
+    if (goal_.revision != 0 && !as_of_.empty()) return BadArgs("give either --rev or --as-of");
+    if (to_stdout_ && arguments.size() > 1) return BadArgs("give either a filename or --stdout");
+    if (Outcome failed = to_stdout_ ? RequireRedirectedStdout() : Outcome()) return failed;
+    return as_of_.empty() ? Outcome() : ReadTime(as_of_, goal_.time);
+  }
+
+  Status Export(const archive::History& history, const BackupSink& add) {
+    COPPICE_ASSIGN_OR_RETURN(const archive::Workspace* const workspace, archive().MakeWorkspace());
+    const StatusOr<archive::Restoration> restored = archive::Restore(*workspace, history, goal_);
+    archive().ClearProgress();
+    if (!restored.ok()) return Annotate(restored.status(), "cannot restore " + GoalText());
+    if (restored->replay == nullptr) return WhyNot(history, *restored);
+    for (const Status& damage : restored->damage) {
+      fmt::print(stderr, "Warning: {}; another copy was used\n", MessageOf(damage));
+    }
+    mvcc::Store& store = restored->replay->store();
+    COPPICE_ASSIGN_OR_RETURN(const StoppedNode node,
+                             StoppedNode::OfRows(store.engine()->TakeSnapshot()));
+    for (const std::string& text : node.warnings()) fmt::print(stderr, "Warning: {}\n", text);
+    COPPICE_ASSIGN_OR_RETURN(const mvcc::Stamp last, restored->replay->LastStamp());
+    result_ =
+        fmt::format("Revision {} of history {}", restored->replay->mark().revision, history.id);
+    if (last.time != 0) result_ += ", written at " + TimeText(last.time);
+    return node.WriteBackup(add);
+  }
+
+  std::string GoalText() const {
+    if (goal_.time != 0) return TimeText(goal_.time);
+    return goal_.revision != 0 ? fmt::format("revision {}", goal_.revision) : "the last moment";
+  }
+
+  Status WhyNot(const archive::History& history, const archive::Restoration& restored) const {
+    std::string text = "cannot restore " + GoalText();
+    for (const Status& damage : restored.damage) text += fmt::format(": {}", MessageOf(damage));
+    if (restored.damage.empty() && !restored.furthest) {
+      text += ": the archive begins at " + EndText(history.chains.front().bases.front());
+    } else if (restored.furthest) {
+      if (restored.damage.empty()) text += ": the archive ends, or has a gap, before it";
+      text += ". The last time before it that can be restored is " + EndText(*restored.furthest);
+      if (restored.damage.empty()) text += "; without --as-of and --rev, you get the last state";
+    } else {
+      text += ". No earlier time can be restored";
+    }
+    return MakeStatus(StatusCode::kDataLoss, text);
+  }
+
+  archive::Goal goal_;
+  std::string as_of_;
+  bool to_stdout_ = false;
+  std::string result_;
+};
+
+class ArchiveVerifyCommand final : public ArchiveCommand {
+ public:
+  std::string name() const override { return "archive verify"; }
+  std::string summary() const override {
+    return "Replays a whole archive, and compares it with the hashes that it records";
+  }
+
+  Outcome Run(Context& /*context*/, const std::vector<std::string>& arguments) override {
+    if (Outcome failed = Open(arguments)) return failed;
+    const StatusOr<const archive::Workspace*> workspace = archive().MakeWorkspace();
+    if (!workspace.ok()) return ErrorOf(workspace.status());
+    bool intact = true;
+    for (const archive::History& history : archive().histories()) {
+      archive::Verification found;
+      for (const archive::Chain& chain : history.chains) {
+        const Status verified = archive::Verify(**workspace, chain, found);
+        archive().ClearProgress();
+        if (!verified.ok()) return ErrorOf(verified);
+      }
+      fmt::print("{}: {}; bases: {}, segments: {}, store hashes: {}\n", HistoryTitle(history),
+                 found.damage.empty() ? "intact" : "damaged", found.bases, found.segments,
+                 found.hashes);
+      for (const Status& damage : found.damage) fmt::print("  {}\n", MessageOf(damage));
+      intact = intact && found.damage.empty();
+    }
+    return intact ? Outcome() : Error("the archive is damaged");
+  }
+};
+
+}  // namespace
+
+void AddArchiveCommands(Commands& out) {
+  out.push_back(std::make_unique<ArchiveStatusCommand>());
+  out.push_back(std::make_unique<ArchiveExportCommand>());
+  out.push_back(std::make_unique<ArchiveVerifyCommand>());
+}
+
+}  // namespace coppice::ctl

@@ -1,0 +1,128 @@
+#include "client/ctl/archive/archived_history.h"
+
+#include <fmt/format.h>
+
+#include <algorithm>
+#include <cstdio>
+
+#include "common/api/stamp_author.h"
+#include "common/mvcc/stamps/stamp_reader.h"
+
+namespace coppice::ctl {
+namespace {
+
+// ArchiveLister turns the batches of replays into revisions, each once.
+class ArchiveLister {
+ public:
+  ArchiveLister(OpenArchive& archive, const ArchivedRange& range, const SummaryFilter& filter,
+                const TakeSummary& take)
+      : archive_(archive),
+        keys_(mvcc::KeyRange::FromWire(range.span.key, range.span.end)),
+        since_(range.since),
+        done_(std::max<Revision>(range.first - 1, 1)),
+        take_([this, &take](const RevisionSummary& found) {
+          archive_.ClearProgress();
+          return more_ = take(found);
+        }),
+        summarizer_(std::bind_front(&ArchiveLister::ReadStamps, this), filter, take_) {}
+
+  Status List(const archive::History& history) {
+    COPPICE_ASSIGN_OR_RETURN(const archive::Workspace* const workspace, archive_.MakeWorkspace());
+    for (const archive::Chain& chain : history.chains) {
+      for (const archive::Name& base : chain.bases) {
+        if (base.time <= since_) done_ = std::max(done_, base.revision);
+      }
+    }
+    for (const archive::Chain& chain : history.chains) {
+      if (more_ && chain.end.revision > done_) COPPICE_RETURN_IF_ERROR(List(*workspace, chain));
+    }
+    return OkStatus();
+  }
+
+ private:
+  Status List(const archive::Workspace& workspace, const archive::Chain& chain) {
+    auto base = std::ranges::upper_bound(chain.bases, done_, {}, &archive::Name::revision);
+    if (base != chain.bases.begin()) --base;
+    if (base->revision > done_) {
+      archive_.ClearProgress();
+      std::fflush(stdout);
+      fmt::print(stderr, "Revisions {} to {} are not in the archive.\n", done_ + 1, base->revision);
+      done_ = base->revision;
+    }
+    COPPICE_ASSIGN_OR_RETURN(const auto route, archive::FindRoute(workspace.target, *base, {}));
+    COPPICE_ASSIGN_OR_RETURN(const auto replay, archive::Replay::Open(workspace, *base));
+    const auto observe = [&](const mvcc::ApplyOutput& batch) {
+      return Add(replay->store(), batch);
+    };
+    COPPICE_RETURN_IF_ERROR(replay->Run(route.segments, {}, observe));
+    return more_ ? route.hole : OkStatus();
+  }
+
+  StatusOr<bool> Add(mvcc::Store& store, const mvcc::ApplyOutput& batch) {
+    COPPICE_ASSIGN_OR_RETURN(auto stamps, mvcc::StampReader::Open(*store.engine()));
+    stamps_ = &stamps;
+    mvccpb::Event message;
+    for (const mvcc::EventBatchPtr& events : batch.events) {
+      if (events->revision <= done_) continue;
+      done_ = events->revision;
+      if (since_ != 0) {
+        COPPICE_ASSIGN_OR_RETURN(const mvcc::Stamp next, stamps.From(done_));
+        if (next.time != 0 && next.time <= since_) continue;
+        if (next.time != 0) since_ = 0;
+      }
+      for (const mvcc::Event& event : events->events) {
+        if (!keys_.Contains(event.record->key())) continue;
+        const std::string_view pair = event.record->encoded();
+        message.mutable_kv()->ParseFromArray(pair.data(), static_cast<int>(pair.size()));
+        message.set_type(event.record->tombstone() ? mvccpb::Event::DELETE : mvccpb::Event::PUT);
+        summarizer_.Add(message);
+      }
+    }
+    if (const Outcome failed = summarizer_.Flush()) {
+      return MakeStatus(StatusCode::kInternal, failed->message);
+    }
+    return more_;
+  }
+
+  Outcome ReadStamps(const StampsRequest& request, StampsResponse& reply) {
+    for (const StampsRequest::Change& change : request.changes()) {
+      const StatusOr<mvcc::Stamp> stamp = stamps_->From(change.revision());
+      if (!stamp.ok()) return ErrorOf(stamp.status());
+      Stamp& out = *reply.add_stamps();
+      if (stamp->revision != change.revision()) continue;
+      out.set_time_us(stamp->time);
+      out.set_clamped(stamp->clamped);
+      api::SetAuthor(stamp->source, stamp->user, out);
+    }
+    return {};
+  }
+
+  OpenArchive& archive_;
+  const mvcc::KeyRange keys_;
+  Micros since_;   // 0 once the replay has passed it
+  Revision done_;  // no revision up to it is still wanted
+  bool more_ = true;
+  const TakeSummary take_;
+  Summarizer summarizer_;
+  mvcc::StampReader* stamps_ = nullptr;  // within Add
+};
+
+}  // namespace
+
+Outcome ListArchived(const ArchiveFlags& flags, const ArchivedRange& range,
+                     const SummaryFilter& filter, const TakeSummary& take) {
+  OpenArchive archive;
+  if (Outcome failed = archive.Open(flags)) return failed;
+  const auto fits = [&range](const archive::History& history) {
+    return std::ranges::any_of(history.chains, [&range](const archive::Chain& chain) {
+      return chain.end.revision >= range.first && archive::EndTimeOf(chain.end) >= range.since;
+    });
+  };
+  const archive::History* history = nullptr;
+  if (Outcome failed = archive.Choose(fits, history)) return failed;
+  const Status listed = ArchiveLister(archive, range, filter, take).List(*history);
+  archive.ClearProgress();
+  return listed.ok() ? Outcome() : ErrorOf(listed);
+}
+
+}  // namespace coppice::ctl

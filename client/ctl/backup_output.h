@@ -1,0 +1,21 @@
+#pragma once
+
+#include <functional>
+#include <string>
+#include <string_view>
+
+#include "client/ctl/exit.h"
+#include "common/base/status.h"
+
+namespace coppice::ctl {
+
+// Takes the next piece of a backup file.
+using BackupSink = std::function<Status(std::string_view)>;
+
+// Writes what `source` makes to standard output, or to a file that gets the name `path` once it is
+// whole and synced. Blocks.
+Status SaveBackup(const std::string& path, bool to_stdout,
+                  const std::function<Status(const BackupSink&)>& source);
+Outcome RequireRedirectedStdout();
+
+}  // namespace coppice::ctl
