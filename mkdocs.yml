@@ -48,6 +48,7 @@ nav:
       - operating/maintenance.md
       - operating/upgrades.md
       - operating/backup-and-restore.md
+      - operating/archive.md
       - operating/disaster-recovery.md
       - operating/kept-stores.md
       - operating/undo.md

@@ -43,6 +43,7 @@ NOT_RUN = {
 # Pages whose examples another suite runs.
 OTHER_SUITES = {
     "docs/using/stamps.md": "stamps.py",
+    "docs/operating/archive.md": "archive.py",
     "docs/operating/containers.md": "containers.py",
     "docs/operating/grpc-proxy.md": "grpc_proxy_flags.py",
     "docs/operating/helm.md": "helm.py",
