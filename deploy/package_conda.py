@@ -49,13 +49,14 @@ def find_libraries(prefix: Path, shared: Collection[Path]) -> list[Library]:
 def relocate(library: Path, prefix: Path) -> None:
     """Replaces the environment's path, which conda wrote into the library, with the system's folders.
 
-    OpenSSL would otherwise read its trusted CAs, configuration and modules from the builder's checkout, a path that
-    on another machine is missing, or belongs to any user.
+    OpenSSL and libcurl would otherwise read trusted CAs, configuration and modules from the builder's checkout, a path
+    that on another machine is missing, or belongs to any user.
     """
     old = bytes(prefix)
 
     def replace(match: re.Match[bytes]) -> bytes:
-        text = match[0].replace(old + b"/ssl/cert", b"/etc/ssl/cert").replace(old, b"/usr/lib")
+        text = match[0].replace(old + b"/ssl/cacert.pem", b"/etc/ssl/certs/ca-certificates.crt")
+        text = text.replace(old + b"/ssl/cert", b"/etc/ssl/cert").replace(old, b"/usr/lib")
         if len(text) > len(match[0]):
             raise PackageError(f"the path {prefix} is too short to be replaced in {library.name}")
         return text.ljust(len(match[0]), b"\0")

@@ -42,6 +42,26 @@ LICENSES = {
     "snappy": "BSD-3-Clause",
     "yaml-cpp": "MIT",
     "zlib": "Zlib",
+    # libcurl, and what Debian's build of it loads.
+    "brotli": "MIT",
+    "curl": "curl",
+    "cyrus-sasl2": "BSD-Attribution-HPND-disclaimer",
+    "e2fsprogs": "MIT",  # libcom_err
+    "gmp": "LGPL-3.0-or-later OR GPL-2.0-or-later",
+    "gnutls28": "LGPL-2.1-or-later",
+    "keyutils": "LGPL-2.0-or-later",
+    "krb5": "MIT",
+    "libffi": "MIT",
+    "libidn2": "LGPL-3.0-or-later OR GPL-2.0-or-later",
+    "libpsl": "MIT",
+    "libssh2": "BSD-3-Clause",
+    "libtasn1-6": "LGPL-2.1-or-later",
+    "libunistring": "LGPL-3.0-or-later OR GPL-2.0-or-later",
+    "nettle": "LGPL-3.0-or-later OR GPL-2.0-or-later",
+    "nghttp3": "MIT",
+    "openldap": "OLDAP-2.8",
+    "p11-kit": "BSD-3-Clause",
+    "rtmpdump": "LGPL-2.1-or-later",
 }
 # One header of each library that is linked statically or has only headers. ldd cannot see these.
 COMPILED_IN = ["boost/version.hpp", "CLI/CLI.hpp", "nlohmann/json.hpp", "jemalloc/jemalloc.h", "rocksdb/db.h",

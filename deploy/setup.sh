@@ -24,6 +24,8 @@ BUILD=(
   zlib1g-dev libbz2-dev liblz4-dev libsnappy-dev libzstd-dev libjemalloc-dev libcrypt-dev
   # coppicectl and the client library.
   libgrpc++-dev protobuf-compiler-grpc
+  # The archive's S3 client, in the learner and coppicectl.
+  libcurl4-openssl-dev
   # The presets build the tests, so they need these to configure.
   libgtest-dev libgmock-dev libbenchmark-dev
   # deploy/local.sh (openssl for its --tls), and etcdctl to talk to the cluster.

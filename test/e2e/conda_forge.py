@@ -94,7 +94,7 @@ def the_tarball_builds(root):
 
 def the_sbom_lists_every_library():
     components = json.loads((TARBALL / "share/doc/coppice/sbom.cdx.json").read_text())["components"]
-    assert {"rocksdb", "libboost-headers", "openssl"} <= {one["name"] for one in components}
+    assert {"rocksdb", "libboost-headers", "libcurl", "openssl"} <= {one["name"] for one in components}
     assert all((TARBALL / f"share/doc/coppice/licenses/{one['name']}.txt").stat().st_size for one in components)
     listed = {file["name"]: file["hashes"][0]["content"] for one in components for file in one.get("components", [])}
     assert listed == {str(path.relative_to(TARBALL)): hashlib.sha256(path.read_bytes()).hexdigest()
@@ -104,6 +104,7 @@ def the_sbom_lists_every_library():
 def no_library_reads_from_the_checkout():
     assert not [path.name for path in TARBALL.glob("lib/coppice/*") if CHECKOUT.encode() in path.read_bytes()]
     assert b"/etc/ssl/certs\0" in (TARBALL / "lib/coppice/libcrypto.so.3").read_bytes()
+    assert f"{CA_FILE}\0".encode() in (TARBALL / "lib/coppice/libcurl.so.4").read_bytes()
 
 
 def the_tarball_serves_tls_on_the_oldest_glibc():

@@ -69,6 +69,7 @@ def container_image(url):
     run("git", "clone", url, checkout)
     tree = image.build_from_source(checkout, minimal_root.archive())
     assert not (tree / "src").exists() and not (tree / "usr/bin/g++").exists(), "the image has the build stage"
+    assert "BEGIN CERTIFICATE" in (tree / "etc/ssl/certs/ca-certificates.crt").read_text()
     with coppice(1, 1, 1, bin_dir=tree / "usr/local/bin") as cluster:
         cluster.coppicectl()(cluster.endpoints("proxy"), "put", "colour", "green")
         assert "green" in cluster.coppicectl()(cluster.endpoints("learner"), "get", "colour")

@@ -109,11 +109,12 @@ def _build_tree(checkout, arguments, archive, tree):
 
 
 def base_archive():
-    """An archive with a subset of the base image's packages."""
-    archive = FOLDER / "debian.tar"
+    """An archive with a subset of the base image's packages, and the CAs, which a build here cannot download."""
+    archive = FOLDER / "base.tar"
     if not archive.exists():
         FOLDER.mkdir(parents=True, exist_ok=True)
-        run("mmdebstrap", "--variant=essential", "--include=passwd", "--dpkgopt=path-exclude=/usr/share/locale/*",
-            "--dpkgopt=path-exclude=/usr/share/doc/*", "bookworm", FOLDER / "new.tar")
+        run("mmdebstrap", "--variant=essential", "--include=passwd,ca-certificates",
+            "--dpkgopt=path-exclude=/usr/share/locale/*", "--dpkgopt=path-exclude=/usr/share/doc/*", "bookworm",
+            FOLDER / "new.tar")
         (FOLDER / "new.tar").rename(archive)
     return archive
