@@ -1,10 +1,12 @@
 """Checks of the chart that need only Helm. helm.py runs them."""
 
 import base64
+import os
 import re
 import ssl
 import subprocess
 import tempfile
+from pathlib import Path
 
 import yaml
 
@@ -16,6 +18,10 @@ APART = "voters.affinity.podAntiAffinity.requiredDuringSchedulingIgnoredDuringEx
 ATTACH = "attach.endpoints={http://etcd:2379}"
 ATTACH_SECURELY = ("attach.endpoints={https://a:2379,https://b:2379},attach.tlsSecret=certs,attach.user=ann,"
                    "attach.passwordSecret=login")
+ARCHIVE = "archive.url=s3://bucket/prefix,archive.credentialsSecret=login"
+ARCHIVE_ELSEWHERE = ("archive.url=s3://bucket,archive.endpoint=https://s3:9000,archive.region=here,"
+                     "archive.envSecret=keys,archive.caSecret=ca,archive.learners=2")
+ARCHIVE_ON_A_CLAIM = "archive.existingClaim=shared"
 SCALE_PROXIES = "proxies.autoscaling.enabled=true"
 SCALE_ON_READS = "learners.autoscaling.enabled=true,learners.autoscaling.targetReadUtilization=65"
 # Together with the defaults, these reach every branch of the templates.
@@ -33,6 +39,9 @@ VARIANTS = [
     "podSecurityContext.runAsUser=null,podSecurityContext.runAsGroup=null,podSecurityContext.fsGroup=null",
     ATTACH_SECURELY,
     f"{SCALE_PROXIES},{SCALE_ON_READS}",
+    ARCHIVE,
+    ARCHIVE_ELSEWHERE,
+    ARCHIVE_ON_A_CLAIM,
 ]
 # Bad values, and what the error must mention.
 REJECTED = {
@@ -69,6 +78,17 @@ REJECTED = {
     ATTACH + ",attach.user=ann": "must be set together",
     ATTACH + ",attach.passwordSecret=mine": "must be set together",
     ATTACH + ",voters.bootstrap=restore": "gets its data from etcd",
+    ARCHIVE + ",archive.url=/var/archive": "url",
+    ARCHIVE + ",archive.endpoint=s3:9000": "endpoint",
+    ARCHIVE + ",archive.learners=3,learners.replicas=3": "learners",
+    ARCHIVE + ",archive.credentialsSecret=": "exactly one of",
+    ARCHIVE + ",archive.envSecret=keys": "exactly one of",
+    ARCHIVE + ",learners.replicas=0": "greater than learners.replicas",
+    f"{ARCHIVE_ELSEWHERE},{SCALE_ON_READS},learners.autoscaling.minReplicas=1": "than learners.autoscaling.minReplicas",
+    f"{ARCHIVE},{ARCHIVE_ON_A_CLAIM}": "archive.url is for S3",
+    ARCHIVE_ON_A_CLAIM + ",archive.caSecret=ca": "archive.caSecret is for S3",
+    "learners.flags.archive=/archive": "learners.flags.archive: the chart sets",
+    "learners.flags.archive-region=here": "learners.flags.archive-region: the chart sets",
 }
 
 
@@ -208,6 +228,62 @@ def only_voters_attach_and_backups_wait_for_the_cutover(helm):
     assert attached("attach=null") == ({}, True)
 
 
+def learner_pod(helm, *options, text=""):
+    done = render(helm, "-s", "templates/learners.yaml", *options, text=text)
+    assert done.returncode == 0, done.stderr
+    return yaml.safe_load(done.stdout)["spec"]["template"]["spec"]
+
+
+def the_archive_gets_its_flags_and_secrets(helm):
+    def settings(*options, text=""):
+        """The learners' archive flags, AWS variables and archive mounts, each with its value or source."""
+        pod = learner_pod(helm, *options, text=text)
+        container, = pod["containers"]
+        sources = {each["name"]: each.get("secret", {}).get("secretName") or each.get("persistentVolumeClaim")
+                   for each in pod["volumes"]}
+        return (dict(arg.split("=") for arg in container["args"] if arg.startswith("--archive"))
+                | {each["name"]: each["valueFrom"]["secretKeyRef"] for each in container["env"]
+                   if each["name"].startswith("AWS_")}
+                | {each["mountPath"]: sources[each["name"]] for each in container["volumeMounts"]
+                   if "archive" in each["name"]})
+    login, tls = "/etc/coppice/archive-login", "/etc/coppice/archive-tls"
+    example, = Page("docs/operating/helm-backups.md").code("yaml")
+    assert settings("-f", "-", text=example) == {
+        "--archive": "s3://backups/coppice", "--archive-region": "eu-west-1", "--archive-retention": "720h",
+        "--archive-credentials-file": f"{login}/credentials", login: "archive-login"}
+    assert settings("--set", ARCHIVE_ELSEWHERE) == {
+        "--archive": "s3://bucket", "--archive-endpoint": "https://s3:9000", "--archive-region": "here",
+        "--archive-cacert": f"{tls}/ca.crt", tls: "ca",
+        **{key: {"name": "keys", "key": key, "optional": key == "AWS_SESSION_TOKEN"}
+           for key in ("AWS_ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY", "AWS_SESSION_TOKEN")}}
+    assert settings("--set", ARCHIVE_ON_A_CLAIM) == {"--archive": "/archive", "/archive": {"claimName": "shared"}}
+
+
+def only_the_first_learners_archive(helm):
+    with tempfile.TemporaryDirectory() as folder:
+        Path(folder, "coppice-learner").write_text('#!/bin/sh\nprintf "%s\\n" "$@"\n')
+        Path(folder, "coppice-learner").chmod(0o755)
+        for values, count in ((ARCHIVE, 1), (ARCHIVE_ELSEWHERE, 2)):
+            container, = learner_pod(helm, "--set", values + ",learners.flags.zone=a *")["containers"]
+            for number in (0, 1, 2, 10):
+                env = {"PATH": f"{folder}:{os.environ['PATH']}", "POD_NAME": f"db-1-coppice-learner-{number}"}
+                args = subprocess.check_output(container["command"] + container["args"], env=env, text=True)
+                assert args.splitlines() == container["args"] + ["--archive="] * (number >= count), (number, args)
+
+
+def the_archive_changes_only_the_learners(helm):
+    def objects(values):
+        done = render(helm, f"--set={values}")
+        assert done.returncode == 0, done.stderr
+        return {(each["kind"], each["metadata"]["name"]): each for each in yaml.safe_load_all(done.stdout)
+                if each and each["kind"] != "Secret"}
+    plain = objects("")
+    assert objects("archive=null") == objects(ARCHIVE_ELSEWHERE + ",archive.url=null") == plain
+    for values in (ARCHIVE, ARCHIVE_ELSEWHERE, ARCHIVE_ON_A_CLAIM):
+        changed = [key for key, each in objects(values).items() if each != plain.get(key)]
+        assert changed == [("StatefulSet", "coppice-learner")], changed
+
+
 def spreading_keeps_the_users_affinity(helm):
     own = "voters.affinity.podAntiAffinity.preferredDuringSchedulingIgnoredDuringExecution[0]"
     done = render(helm, "-s", "templates/voters.yaml", "--set",
@@ -241,7 +317,7 @@ def no_upgrade_in_the_manual_can_time_out(_helm):
 
 def the_reference_lists_every_value(_helm):
     page = Page("docs/reference/chart.md")
-    listed = set(page.table("General", "Tiers", "Security", "Your own Secrets", "Attach to etcd", "Backups"))
+    listed = set(page.table("General", "Tiers", "Security", "Your own Secrets", "Attach to etcd", "Backups", "Archive"))
     listed |= {f"{tier}.{name}" for tier in ("voters", "learners", "proxies", "backup") for name in page.table("Pods")}
 
     def names(prefix, values):
@@ -265,4 +341,5 @@ CASES = [lint_finds_nothing, bad_values_are_named, flags_reach_their_tiers, the_
          a_read_target_replaces_the_cpu_target, ephemeral_storage_has_a_value_of_its_own,
          spreading_keeps_the_users_affinity, generated_keys_are_pkcs8, no_upgrade_in_the_manual_can_time_out,
          rate_limits_change_only_their_config_map, autoscaled_proxies_serve_the_clients,
-         a_cpu_limit_lowers_the_default_request]
+         a_cpu_limit_lowers_the_default_request, the_archive_gets_its_flags_and_secrets,
+         only_the_first_learners_archive, the_archive_changes_only_the_learners]

@@ -176,6 +176,25 @@ backup:
   affinity: {}
   priorityClassName: ""
 
+# A continuous archive, which `url` or `existingClaim` turns on; see docs/operating/helm-backups.md.
+# Set its other flags, such as archive-retention, in learners.flags.
+archive:
+  # s3://BUCKET/PREFIX. Give each release its own prefix.
+  url: ""
+  # Or a ReadWriteMany claim, which every learner mounts at /archive.
+  existingClaim: ""
+  # How many learners archive: 1 or 2. Each uploads a full copy.
+  learners: 1
+  # Empty selects AWS's endpoint for the region, and the region us-east-1.
+  endpoint: ""
+  region: ""
+  # A Secret with the key credentials, in the format of AWS's credentials file. A change restarts no pod.
+  credentialsSecret: ""
+  # Or one with the keys AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY and optionally AWS_SESSION_TOKEN, read at a pod's start.
+  envSecret: ""
+  # A Secret with the key ca.crt, which verifies the endpoint. Empty selects the public CAs.
+  caSecret: ""
+
 # On OpenShift, set the three IDs to null.
 podSecurityContext:
   runAsNonRoot: true

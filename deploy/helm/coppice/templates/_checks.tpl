@@ -8,6 +8,7 @@
 {{- include "coppice.checkFlags" . }}
 {{- if include "coppice.etcd" . }}{{ include "coppice.checkAttach" . }}{{ end }}
 {{- include "coppice.checkAutoscaling" . }}
+{{- if include "coppice.archive" . }}{{ include "coppice.checkArchive" . }}{{ end }}
 {{- with .Values.tls.client }}
 {{- if and .enabled .requireCertificate .existingSecret (not .existingRootSecret) }}
 {{- fail "tls.client.existingSecret needs tls.client.existingRootSecret, a client certificate for backups and coppicectl" }}
@@ -119,8 +120,24 @@ values over to later ones. */}}
 {{- end }}
 {{- end }}
 
+{{- define "coppice.checkArchive" -}}
+{{- $archive := .Values.archive }}
+{{- if $archive.existingClaim }}
+{{- range list "url" "endpoint" "region" "credentialsSecret" "envSecret" "caSecret" }}
+{{- if get $archive . }}{{ fail (printf "archive.%s is for S3, so it cannot be used with archive.existingClaim" .) }}{{ end }}
+{{- end }}
+{{- else if eq (empty $archive.credentialsSecret) (empty $archive.envSecret) }}
+{{- fail "archive.url needs exactly one of archive.credentialsSecret and archive.envSecret" }}
+{{- end }}
+{{- with .Values.learners }}
+{{- if lt (ternary .autoscaling.minReplicas .replicas .autoscaling.enabled | int) (int $archive.learners) }}
+{{- fail (printf "archive.learners is greater than learners.%s" (ternary "autoscaling.minReplicas" "replicas" .autoscaling.enabled)) }}
+{{- end }}
+{{- end }}
+{{- end }}
+
 {{- define "coppice.checkFlags" -}}
-{{- $owned := "^(name|attach-.*|data-dir|config-file|upstream|rejoin|shutdown-delay|peer-secret-file|client-cert-auth|initial-(cluster.*|advertise-peer-urls)|(listen|advertise)-(client|peer|metrics)-urls|(peer-)?(cert|key|trusted-ca)-file)$" }}
+{{- $owned := "^(name|archive(-(endpoint|region|credentials-file|cacert))?|attach-.*|data-dir|config-file|upstream|rejoin|shutdown-delay|peer-secret-file|client-cert-auth|initial-(cluster.*|advertise-peer-urls)|(listen|advertise)-(client|peer|metrics)-urls|(peer-)?(cert|key|trusted-ca)-file)$" }}
 {{- range $path, $flags := dict "flags" .Values.flags "voters.flags" .Values.voters.flags "learners.flags" .Values.learners.flags "proxies.flags" .Values.proxies.flags }}
 {{- range $flag, $_ := $flags }}
 {{- if regexMatch $owned $flag }}

@@ -41,6 +41,11 @@
 {{- with .Values.attach }}{{ join "," .endpoints }}{{ end }}
 {{- end }}
 
+{{/* The value of --archive, or nothing. An upgrade that reuses an older chart's values has no `archive`. */}}
+{{- define "coppice.archive" -}}
+{{- with .Values.archive }}{{ if .url }}{{ .url }}{{ else if .existingClaim }}/archive{{ end }}{{ end }}
+{{- end }}
+
 {{/* Takes (list $ COMPONENT). */}}
 {{- define "coppice.selector" -}}
 app.kubernetes.io/name: coppice

@@ -82,8 +82,22 @@ terminationMessagePolicy: FallbackToLogsOnError
         failureThreshold: 3
       env: {{- include "coppice.env" . | trim | nindent 8 }}
       volumeMounts: {{- include "coppice.mounts" . | trim | nindent 8 }}
+      {{- if include "coppice.archives" . }}
+      # All learners share this template. The first ones archive, because scaling down removes them last.
+      command:
+        - sh
+        - -c
+        - '[ "${POD_NAME##*-}" -lt {{ int $.Values.archive.learners }} ] || set -- "$@" --archive=; exec coppice-learner "$@"'
+        - sh
+      {{- else }}
       command: [coppice-{{ $component }}]
+      {{- end }}
       args: {{- include "coppice.args" . | trim | nindent 8 }}
+{{- end }}
+
+{{/* "true" for the learners' pods while the archive is on. */}}
+{{- define "coppice.archives" -}}
+{{- if and (eq (index . 1) "learner") (include "coppice.archive" (first .)) }}true{{ end }}
 {{- end }}
 
 {{/* The tier's affinity, and a preference for nodes and zones that have fewer of its pods. */}}
@@ -143,6 +157,16 @@ topologySpreadConstraints:
   value: {{ include "coppice.clientScheme" $ }}://$(POD_NAME).{{ $name }}-voter.{{ include "coppice.domain" $ }}:2379
 {{- include "coppice.ctlEnv" $ }}
 {{- end }}
+{{- if include "coppice.archives" . }}
+{{- /* coppicectl needs scratch space to read an archive, and the root file system is read-only. */}}
+- {name: TMPDIR, value: /var/lib/coppice}
+{{- with $secret := $.Values.archive.envSecret }}
+{{- range list "AWS_ACCESS_KEY_ID" "AWS_SECRET_ACCESS_KEY" "AWS_SESSION_TOKEN" }}
+- name: {{ . }}
+  valueFrom: {secretKeyRef: {name: {{ quote $secret }}, key: {{ . }}, optional: {{ eq . "AWS_SESSION_TOKEN" }}}}
+{{- end }}
+{{- end }}
+{{- end }}
 {{- end }}
 
 {{/* coppicectl's certificates. Takes $. */}}
@@ -181,6 +205,21 @@ topologySpreadConstraints:
 - --client-cert-auth=true
 {{- end }}
 {{- end }}
+{{- if include "coppice.archives" . }}
+- {{ print "--archive=" (include "coppice.archive" $) | quote }}
+{{- with $.Values.archive.endpoint }}
+- {{ print "--archive-endpoint=" . | quote }}
+{{- end }}
+{{- with $.Values.archive.region }}
+- {{ print "--archive-region=" . | quote }}
+{{- end }}
+{{- if $.Values.archive.credentialsSecret }}
+- --archive-credentials-file=/etc/coppice/archive-login/credentials
+{{- end }}
+{{- if $.Values.archive.caSecret }}
+- --archive-cacert=/etc/coppice/archive-tls/ca.crt
+{{- end }}
+{{- end }}
 {{- range $flag, $value := mergeOverwrite (deepCopy $.Values.flags) $tier.flags }}
 {{- /* toJson writes large numbers without an exponent. */}}
 - {{ printf "--%s=%s" $flag (ternary (toString $value) (toJson $value) (kindIs "string" $value)) | quote }}
@@ -208,6 +247,14 @@ etcd-tls: {{ quote . }}
 etcd-login: {{ quote . }}
 {{- end }}
 {{- end }}
+{{- if include "coppice.archives" . }}
+{{- with $.Values.archive.credentialsSecret }}
+archive-login: {{ quote . }}
+{{- end }}
+{{- with $.Values.archive.caSecret }}
+archive-tls: {{ quote . }}
+{{- end }}
+{{- end }}
 {{- end }}
 
 {{- define "coppice.volumes" -}}
@@ -220,6 +267,10 @@ etcd-login: {{ quote . }}
 {{- if and (eq (index . 1) "learner") (not (last .).storage.persistent) }}
 - {name: data, emptyDir: {}}
 {{- end }}
+{{- with and (include "coppice.archives" .) ((first .).Values.archive).existingClaim }}
+- name: archive
+  persistentVolumeClaim: {claimName: {{ quote . }}}
+{{- end }}
 {{- end }}
 
 {{- define "coppice.mounts" -}}
@@ -230,6 +281,9 @@ etcd-login: {{ quote . }}
 - {name: limits, mountPath: /etc/coppice/limits, readOnly: true}
 {{- if ne (index . 1) "proxy" }}
 - {name: data, mountPath: /var/lib/coppice}
+{{- end }}
+{{- if and (include "coppice.archives" .) ((first .).Values.archive).existingClaim }}
+- {name: archive, mountPath: /archive}
 {{- end }}
 {{- end }}
 
