@@ -30,7 +30,7 @@ COPY --from=certificates /etc/ssl/certs/ca-certificates.crt /etc/ssl/certs/
 # arbitrary user in the group root. Secrets and data directories have their own, stricter modes.
 RUN groupadd --gid 10001 coppice \
  && useradd --uid 10001 --gid 10001 --home-dir /var/lib/coppice --shell /usr/sbin/nologin --no-log-init coppice \
- && install -d -o coppice -g root -m 0775 /var/lib/coppice \
+ && install -d -o coppice -g root -m 0775 /var/lib/coppice /archive \
  && install -d -o coppice -g coppice -m 0755 /etc/coppice
 # Kubernetes can enforce runAsNonRoot only for a numeric user.
 USER 10001:10001

@@ -104,6 +104,27 @@ services:
     volumes: ["secret:/etc/coppice:ro", "learners:/var/lib/coppice"]
     deploy: {replicas: 2}
 
+  # With the profile `archive`, one more learner archives to a volume or to S3. Scaling the others does not affect it.
+  archiver:
+    <<: *server
+    profiles: [archive]
+    command: [coppice-learner, --name=archiver, --data-dir=/var/lib/coppice/data]
+    environment:
+      <<: [*environment, *upstream]
+      COPPICE_LISTEN_CLIENT_URLS: http://0.0.0.0:2379
+      COPPICE_LISTEN_PEER_URLS: http://0.0.0.0:2380
+      # coppicectl needs scratch space to read an archive.
+      TMPDIR: /var/lib/coppice
+      COPPICE_ARCHIVE: ${COPPICE_ARCHIVE:-/archive}
+      # These come from Compose's own environment.
+      COPPICE_ARCHIVE_ENDPOINT:
+      COPPICE_ARCHIVE_RETENTION:
+      AWS_REGION:
+      AWS_ACCESS_KEY_ID:
+      AWS_SECRET_ACCESS_KEY:
+      AWS_SESSION_TOKEN:
+    volumes: ["secret:/etc/coppice:ro", "archiver:/var/lib/coppice", "archive:/archive"]
+
   proxy-1:
     <<: *proxy
     command: [coppice-proxy, --name=proxy-1, "--advertise-client-urls=http://127.0.0.1:2379,http://0.0.0.0:2379"]
@@ -114,6 +135,8 @@ services:
     ports: ["127.0.0.1:12379:2378", "127.0.0.1:12381:2381"]
 
 volumes:
+  archive:
+  archiver:
   learners:
   secret:
   voter-1:

@@ -140,6 +140,13 @@ def a_voter_without_a_quorum_is_unhealthy(host):
     await_probe()
 
 
+def the_archive_profile_writes_an_archive(host):
+    host.follow("COMPOSE_PROFILES")
+    tool = "docker compose exec archiver coppicectl"
+    export = f"{tool} archive export /archive backup.db && {tool} snapshot status backup.db"
+    eventually(lambda: "exported" in host.run(f"{export} && echo exported || true").splitlines(), PATIENCE_S, 1)
+
+
 def down_keeps_data_and_logins_and_orphans_no_volume(host):
     host.run("coppicectl --command-timeout=60s user add root:password; coppicectl --command-timeout=60s auth enable")
     secret, volumes = host.run("docker compose exec voter-1 cat /etc/coppice/peer-secret"), host.volumes()
@@ -160,7 +167,8 @@ def every_example_was_run(host):
 CASES = [the_image_builds, the_default_command_serves_as_an_unprivileged_user, variables_override_the_default_command,
          an_arbitrary_user_starts_with_a_mounted_secret, compose_starts_all_tiers_on_loopback,
          the_host_sees_a_healthy_cluster_and_can_sync_endpoints, containers_can_sync_endpoints, scaling_adds_learners,
-         a_voter_without_a_quorum_is_unhealthy, down_keeps_data_and_logins_and_orphans_no_volume, every_example_was_run]
+         a_voter_without_a_quorum_is_unhealthy, the_archive_profile_writes_an_archive,
+         down_keeps_data_and_logins_and_orphans_no_volume, every_example_was_run]
 
 
 def main():

@@ -12,3 +12,13 @@ listen-metrics-urls: http://127.0.0.1:2481
 # The voters' peer URLs.
 upstream:
   - http://127.0.0.1:2380
+
+# A continuous archive, for one or two of a cluster's learners. Set `name` above, and do not change it later.
+# archive: s3://BUCKET/PREFIX
+# archive-region: us-east-1
+# archive-endpoint: https://s3.example.org:9000
+# archive-retention: 720h
+# Everyone can read this file, so the keys go in another, which only root and the group coppice should read.
+# archive-credentials-file: /etc/coppice/archive-credentials
+# A directory can take the place of S3. Add it to the unit's ReadWritePaths.
+# archive: /mnt/archive
