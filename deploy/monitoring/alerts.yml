@@ -268,6 +268,26 @@ groups:
           summary: Voter {{ $labels.instance }} is stuck in a cutover, and etcd may refuse all writes.
           description: Restore the voters' quorum. Disarm etcd's alarm only after stopping Coppice for good.
 
+  # Only learners with --archive export these series. docs/operating/archive.md explains gaps.
+  - name: coppice-archive
+    rules:
+      - alert: CoppiceArchiveTooOld
+        expr: coppice_archive_age_seconds > 300
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: The archive of {{ $labels.instance }} is more than five minutes old.
+          description: Read its log, and check the target, its credentials, and whether the learner is stale.
+      # A gap that is found at the start precedes the first scrape, so the counter never appears to rise.
+      - alert: CoppiceArchiveGap
+        expr: |
+          increase(coppice_archive_gaps_total[1h]) > 0
+          or (coppice_archive_gaps_total > 0 and on (job, instance) time() - process_start_time_seconds < 3600)
+        labels: {severity: warning}
+        annotations:
+          summary: The archive of {{ $labels.instance }} has a new gap, whose times cannot be restored from it.
+          description: coppicectl archive status lists the gaps. Check the target, or raise --archive-spool-bytes.
+
   # kube-state-metrics exports the series of the Helm chart's job, and node_exporter those of the packages' timer.
   - name: coppice-backups
     rules:

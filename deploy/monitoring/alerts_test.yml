@@ -623,6 +623,46 @@ tests:
               summary: Voter a is stuck in a cutover, and etcd may refuse all writes.
               description: Restore the voters' quorum. Disarm etcd's alarm only after stopping Coppice for good.
 
+  - name: an archive that stays old, but not a slow first base or a current archive
+    interval: 1m
+    input_series:
+      - {series: 'coppice_archive_age_seconds{job="coppice", instance="a"}', values: '1+60x20'}
+      - {series: 'coppice_archive_age_seconds{job="coppice", instance="b"}', values: '1+60x12 1x7'}
+      - {series: 'coppice_archive_age_seconds{job="coppice", instance="c"}', values: '1x20'}
+    alert_rule_test:
+      - {alertname: CoppiceArchiveTooOld, eval_time: 14m}
+      - alertname: CoppiceArchiveTooOld
+        eval_time: 16m
+        exp_alerts:
+          - exp_labels: {job: coppice, instance: a, severity: warning}
+            exp_annotations:
+              summary: The archive of a is more than five minutes old.
+              description: Read its log, and check the target, its credentials, and whether the learner is stale.
+
+  - name: a new gap, also before the first scrape, but not an old gap or a clean restart
+    interval: 1m
+    input_series:
+      - {series: 'coppice_archive_gaps_total{job="coppice", instance="a"}', values: '0x69 1x70'}
+      - {series: 'process_start_time_seconds{job="coppice", instance="a"}', values: '0x140'}
+      - {series: 'coppice_archive_gaps_total{job="coppice", instance="b"}', values: '_x70 1x70'}
+      - {series: 'process_start_time_seconds{job="coppice", instance="b"}', values: '_x70 4190x70'}
+      - {series: 'coppice_archive_gaps_total{job="coppice", instance="c"}', values: '2x69 0x70'}
+      - {series: 'process_start_time_seconds{job="coppice", instance="c"}', values: '0x69 4190x70'}
+    alert_rule_test:
+      - {alertname: CoppiceArchiveGap, eval_time: 69m}
+      - alertname: CoppiceArchiveGap
+        eval_time: 72m
+        exp_alerts:
+          - exp_labels: {job: coppice, instance: a, severity: warning}
+            exp_annotations:
+              summary: The archive of a has a new gap, whose times cannot be restored from it.
+              description: coppicectl archive status lists the gaps. Check the target, or raise --archive-spool-bytes.
+          - exp_labels: {job: coppice, instance: b, severity: warning}
+            exp_annotations:
+              summary: The archive of b has a new gap, whose times cannot be restored from it.
+              description: coppicectl archive status lists the gaps. Check the target, or raise --archive-spool-bytes.
+      - {alertname: CoppiceArchiveGap, eval_time: 135m}
+
   - name: a backup timer that stopped, but not one that works
     interval: 1m
     input_series:

@@ -186,9 +186,9 @@ def alerts_fire_and_resolve(cluster):
 
 @contextlib.contextmanager
 def local_cluster():
-    with tempfile.TemporaryDirectory(prefix="coppice-e2e-") as folder:
+    with tempfile.TemporaryDirectory(prefix="coppice-e2e-") as folder, tempfile.TemporaryDirectory() as archive:
         cluster = Cluster(folder, harness.BIN_DIR)
-        cluster.create(5, 5, 2, BASE_PORT)
+        cluster.create(5, 5, 2, BASE_PORT, extra={"learner": [f"--archive={archive}"]})
         try:
             for name in cluster.config["names"]:
                 cluster.start(name)
