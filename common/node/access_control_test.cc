@@ -92,9 +92,10 @@ TEST_F(AccessControlTest, EveryMethodHasAHandlerAndRefusesAnonymousCallers) {
   Make();
   for (const api::MethodInfo& info : api::Methods()) {
     if (!info.to_node || api::ClearanceOf(info.method) == api::Clearance::kAnyone) continue;
-    // Field 1 is a key where one is required, and a compare in a transaction.
-    const Client& client =
-        Ask(info.method, info.method == api::Method::kTxn ? "\x0a\x03\x1a\x01k" : "\x0a\x01k", {});
+    // Field 1 is a key where one is required, or a compare or a change that has one.
+    const char* request = info.method == api::Method::kTxn ? "\x0a\x03\x1a\x01k" : "\x0a\x01k";
+    if (info.method == api::Method::kStamps) request = "\x0a\x03\x0a\x01k";
+    const Client& client = Ask(info.method, request, {});
     FinishRound();
     EXPECT_TRUE(node->Serves(info.method)) << info.path;
     EXPECT_EQ(client.status, api::ToStatus(api::EtcdError::kUserEmpty)) << info.path;

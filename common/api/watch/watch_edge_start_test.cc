@@ -96,7 +96,7 @@ class WatchStartTest : public testing::Test, private WatchAdmitter {
                    .listener_defaults = {{},
                                          {{.mode = ReadMode::kBounded, .max_staleness = 5}},
                                          LocalWatches(),
-                                         {{.mode = ReadMode::kSerializable}, {"a"}}},
+                                         {{ReadMode::kSerializable, std::nullopt}, {"a"}}},
                    .authenticator = &authenticator_,
                    .marks = &marks_}};
 };
