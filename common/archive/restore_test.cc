@@ -78,6 +78,8 @@ TEST_F(RestoreTest, RefusesATimeAmongWritesWithoutStamps) {
   learner_.Write(mvcc::PutOp{.key = "unstamped"}, 0);
   learner_.Seal(600);
   learner_.Seal(700);
+  learner_.Write(mvcc::PutOp{.key = "unstamped"}, 0);
+  learner_.Seal(800);
   EXPECT_TRUE(
       absl::IsFailedPrecondition(Restore(workspace, Histories()[0], {.time = 500}).status()));
   EXPECT_EQ(RevisionAt({.time = 650}), 6);
