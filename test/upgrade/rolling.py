@@ -8,6 +8,7 @@ already in that directory are used as they are. With commits as arguments, only 
 
 import concurrent.futures
 import contextlib
+import json
 import os
 import shutil
 import subprocess
@@ -16,7 +17,7 @@ import tempfile
 import threading
 import time
 
-from harness import BIN_DIR, LOADGEN, ROOT, Results, coppice, eventually
+from harness import BIN_DIR, COPPICECTL, LOADGEN, ROOT, Results, coppice, eventually
 from support import recovery, snapshots
 from support.load import forwarded
 from support.releases import (add_unix_member, ctl, downgrade, grant, leased_read, make_leader, overview, post,
@@ -230,6 +231,21 @@ def check_recreation_is_detected(cluster):
         eventually(lambda: "was recreated with the same ID" in cluster.log_text(name), 60)
 
 
+def check_stamps_agree(cluster):
+    """Each node lacks other stamps, since each ran the old release for another time."""
+    ctl(cluster, "p1", "put", "last", "stamped")
+    known = {}
+    for name in ORDER[:4]:
+        done = try_ctl(cluster, name, "history", "--stamps", "--rev=2", "--limit=1000000", program=COPPICECTL)
+        assert done.returncode == 0, done.stderr
+        changes = [json.loads(line) for line in done.stdout.splitlines()]
+        assert not changes[0]["time"] and changes[-1]["time"], name
+        for change in changes:
+            assert not change["time"] or known.setdefault(change["revision"], change) == change, (name, change)
+    times = [known[revision]["time"] for revision in sorted(known)]
+    assert times == sorted(times)
+
+
 def from_format_3(commit, version):
     old = build(commit, "coppicectl")
     with cluster_of(old) as cluster:
@@ -245,6 +261,7 @@ def from_format_3(commit, version):
         wait_for_version(cluster, CURRENT)
         eventually(lambda: leased_read(cluster, "l1", "first") == ("leased", "kept"), 60)
         check_backup_restores_with(old, backup)
+        check_stamps_agree(cluster)
 
 
 def check_unknown_predecessor_delays_the_switch(old):
