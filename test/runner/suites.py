@@ -28,7 +28,7 @@ CONSUMERS = [["clients.py", "python", "etcdctl", "go", "old_go", "java", "rust"]
 # CI leaves these to the step `deployment`: they are slow, or need packaging tools, Kubernetes, Prometheus or a browser.
 DEPLOYMENT: list[list[str]] = [
     ["helm.py"],
-    ["kube_store.py"], ["kube_manual.py"], ["nginx.py", "long"],
+    ["kube_store.py"], ["kube_manual.py"], ["nginx.py", "long"], ["archive.py", "long"],
     ["haproxy.py"], ["memory_limit.py"], ["mass_delete.py"], ["space_long.py"], ["file_systems.py"],
     ["memory_resize.py"], ["tracing_otlp.py"],
     ["monitoring.py"],
