@@ -4,6 +4,9 @@
 
 #include <algorithm>
 #include <cstdio>
+#include <cstdlib>
+#include <utility>
+#include <vector>
 
 #include "common/api/stamp_author.h"
 #include "common/mvcc/stamps/stamp_reader.h"
@@ -28,34 +31,52 @@ class ArchiveLister {
 
   Status List(const archive::History& history) {
     COPPICE_ASSIGN_OR_RETURN(const archive::Workspace* const workspace, archive_.MakeWorkspace());
+    std::vector<Start> starts;
     for (const archive::Chain& chain : history.chains) {
       for (const archive::Name& base : chain.bases) {
+        starts.push_back({base, chain.end.revision});
         if (base.time <= since_) done_ = std::max(done_, base.revision);
       }
     }
-    for (const archive::Chain& chain : history.chains) {
-      if (more_ && chain.end.revision > done_) COPPICE_RETURN_IF_ERROR(List(*workspace, chain));
+    Status damage;  // that has stopped the list at `done_`
+    while (more_) {
+      std::erase_if(starts, [this](const Start& start) { return start.chain_end <= done_; });
+      // The last base that leaves nothing out, or else the one that leaves out least.
+      const auto best = std::ranges::min_element(starts, {}, [this](const Start& start) {
+        return std::pair(start.base.revision > done_, std::abs(start.base.revision - done_));
+      });
+      if (best == starts.end() || (best->base.revision > done_ && !damage.ok())) return damage;
+      const archive::Name base = best->base;
+      starts.erase(best);
+      const Revision before = done_;
+      const Status listed = ListFrom(*workspace, base);
+      if (!listed.ok() && !archive::IsDamage(listed)) return listed;
+      if (done_ > before || !listed.ok()) damage = listed;
     }
     return OkStatus();
   }
 
  private:
-  Status List(const archive::Workspace& workspace, const archive::Chain& chain) {
-    auto base = std::ranges::upper_bound(chain.bases, done_, {}, &archive::Name::revision);
-    if (base != chain.bases.begin()) --base;
-    if (base->revision > done_) {
+  struct Start {
+    archive::Name base;
+    Revision chain_end = 0;
+  };
+
+  Status ListFrom(const archive::Workspace& workspace, const archive::Name& base) {
+    if (base.revision > done_) {
       archive_.ClearProgress();
       std::fflush(stdout);
-      fmt::print(stderr, "Revisions {} to {} are not in the archive.\n", done_ + 1, base->revision);
-      done_ = base->revision;
+      fmt::print(stderr, "Revisions {} to {} are not in the archive.\n", done_ + 1, base.revision);
+      done_ = base.revision;
     }
-    COPPICE_ASSIGN_OR_RETURN(const auto route, archive::FindRoute(workspace.target, *base, {}));
-    COPPICE_ASSIGN_OR_RETURN(const auto replay, archive::Replay::Open(workspace, *base));
+    COPPICE_ASSIGN_OR_RETURN(const auto route, archive::FindRoute(workspace.target, base, {}));
+    if (route.end().revision <= done_) return route.hole;
+    COPPICE_ASSIGN_OR_RETURN(const auto replay, archive::Replay::Open(workspace, base));
     const auto observe = [&](const mvcc::ApplyOutput& batch) {
       return Add(replay->store(), batch);
     };
     COPPICE_RETURN_IF_ERROR(replay->Run(route.segments, {}, observe));
-    return more_ ? route.hole : OkStatus();
+    return route.hole;
   }
 
   StatusOr<bool> Add(mvcc::Store& store, const mvcc::ApplyOutput& batch) {

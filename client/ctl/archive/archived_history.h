@@ -13,7 +13,7 @@ struct ArchivedRange {
 };
 
 // Passes the archive's revisions of that range to `take`, in order. It reports gaps on standard
-// error, and fails at a damaged object. Blocks.
+// error, and fails at a damaged object that no other one replaces. Blocks.
 Outcome ListArchived(const ArchiveFlags& flags, const ArchivedRange& range,
                      const SummaryFilter& filter, const TakeSummary& take);
 

@@ -100,7 +100,8 @@ class HistoryCommand final : public Command {
       return BadArgs("--archive needs --since or --rev, and cannot --follow");
     }
     if (!archived && !archive_.history.empty()) return BadArgs("--history needs --archive");
-    filter_.stamps = filter_.stamps || follow_ || !since_.empty() || !filter_.user.empty();
+    filter_.stamps =
+        filter_.stamps || archived || follow_ || !since_.empty() || !filter_.user.empty();
     return since_.empty() ? Outcome() : ReadTime(since_, since_time_);
   }
 
