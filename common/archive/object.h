@@ -34,8 +34,8 @@ struct Name {
   Kind kind = Kind::kSegment;
   std::string chain{};  // "LEARNER/ID": one learner's record of the log, without a gap
   Index last{};
-  // Of a segment: the chain up to it has every write through this time. Of a base: when it was
-  // taken.
+  // Of a segment: the chain up to it has every write that was acknowledged by this time. Of a base:
+  // when it was taken.
   Micros through = 0;
   // Of a segment: its first index. Of a base: how many parts it has. Of a part: its number, from 0.
   std::uint64_t number = 0;

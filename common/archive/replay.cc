@@ -104,12 +104,12 @@ Status Replay::Run(std::span<const Name> segments, const Goal& goal, const Obser
   ObjectQueue queue(
       workspace_, [segments](std::size_t i) { return segments[i]; }, segments.size());
   for (const Name& name : segments) {
-    // Without a stamp to correct it, the learner's clock decides.
-    const bool unstamped = name.time <= reached_.time && name.revision > reached_.revision;
-    if (goal.time != 0 && unstamped && goal.IsReachedBy(reached_)) break;
+    // The learner's clock decides, unless a stamp shows that this segment is needed.
+    const bool optional = goal.time != 0 && goal.IsReachedBy(reached_) &&
+                          (name.time > goal.time || name.time <= reached_.time);
+    if (optional && name.time == 0 && name.revision > reached_.revision) break;
     const StatusOr<Object> segment = queue.Next();
-    // It was only to be searched for writes that the learner's clock has misjudged.
-    if (IsDamage(segment.status()) && goal.IsReachedBy(reached_) && name.time > goal.time) break;
+    if (optional && IsDamage(segment.status())) break;
     COPPICE_RETURN_IF_ERROR(segment.status());
     if (Contradict(last_, segment->header)) {
       return Damaged(name,

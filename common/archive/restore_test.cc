@@ -78,11 +78,21 @@ TEST_F(RestoreTest, RefusesATimeAmongWritesWithoutStamps) {
   learner_.Write(mvcc::PutOp{.key = "unstamped"}, 0);
   learner_.Seal(600);
   learner_.Seal(700);
-  learner_.Write(mvcc::PutOp{.key = "unstamped"}, 0);
-  learner_.Seal(800);
   EXPECT_TRUE(
       absl::IsFailedPrecondition(Restore(workspace, Histories()[0], {.time = 500}).status()));
   EXPECT_EQ(RevisionAt({.time = 650}), 6);
+}
+
+TEST(Restore, GoesByTheLearnersClockIfNoWriteHasAStamp) {
+  TestArchive archive;
+  TestLearner learner(archive, "l1");
+  learner.Base();
+  for (const Micros time : {100, 300}) {
+    learner.Write(mvcc::PutOp{.key = "unstamped"}, 0);
+    learner.Seal(time);
+    learner.Seal(time + 100);
+  }
+  EXPECT_EQ(archive.RevisionAt({.time = 150}), 2);
 }
 
 TEST_F(RestoreTest, NamesAMissingSegmentAndDoesNotCrossIt) {
@@ -91,7 +101,7 @@ TEST_F(RestoreTest, NamesAMissingSegmentAndDoesNotCrossIt) {
   EXPECT_EQ(restored.replay, nullptr);
   EXPECT_TRUE(Names(restored.damage, names_[3], "it is missing"));
   EXPECT_EQ(restored.furthest, names_[2]);
-  EXPECT_EQ(RevisionAt({.time = EndTimeOf(names_[2])}), 2);
+  EXPECT_EQ(RevisionAt({.time = EndTimeOf(names_[2])}), 3);
   EXPECT_TRUE(Names(ReadCoverage(target, Histories()[0])->missing, names_[3], "it is missing"));
   EXPECT_TRUE(Names(Damage(), names_[3], "it is missing"));
 }
@@ -100,6 +110,7 @@ TEST_F(RestoreTest, NamesATruncatedOrForeignSegment) {
   ASSERT_TRUE(target.Put(names_[3], target.Get(names_[3])->substr(0, 90)).ok());
   EXPECT_TRUE(Names(Export({}).damage, names_[3], "it is truncated"));
   EXPECT_EQ(Export({}).furthest, names_[2]);
+  EXPECT_EQ(RevisionAt({.time = EndTimeOf(names_[2])}), 3);
   ASSERT_TRUE(target.Put(names_[3], *target.Get(names_[2])).ok());
   EXPECT_TRUE(Names(Export({}).damage, names_[3], "it is foreign"));
   Rewrite(names_[2], [](Header& header) { ++header.cluster_id; });

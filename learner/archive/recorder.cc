@@ -53,16 +53,14 @@ std::optional<Segment> Recorder::Seal(const Moment& moment) {
   archive::Name& name = next_.name;
   const bool confirmed = moment.fresh_as_of != 0 && moment.own.lineage.last.index == name.last;
   const Micros confirmed_wall = confirmed ? moment.wall - (moment.now - moment.fresh_as_of) : 0;
+  const Micros through = std::clamp(confirmed_wall, name.time, mvcc::kStampTimeMax);
   if (empty()) {
-    const Micros through = std::min(std::max(confirmed_wall, name.time), mvcc::kStampTimeMax);
     if (!confirmed || moment.fresh_as_of < empty_due_ || through <= name.through)
       return std::nullopt;
     name.through = through;
     empty_due_ = moment.now + kIdleInterval;
   } else {
-    // More writes may follow with the last stamp's time. Stamps are preferred to the own clock.
-    name.through = std::clamp(has_stamp_ ? 0 : confirmed_wall, std::max<Micros>(name.time - 1, 0),
-                              mvcc::kStampTimeMax);
+    name.through = has_stamp_ ? name.time : through;  // a stamp is better than the own clock
     empty_due_ = moment.now;
   }
   next_.lineage = moment.own.lineage;

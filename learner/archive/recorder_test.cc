@@ -40,7 +40,7 @@ TEST_F(RecorderTest, LinksContiguousSegments) {
   ASSERT_TRUE(Add(recorder_, 11, 12));
   const Segment first = *recorder_.Seal(At(1, 12));
   EXPECT_EQ(first.header.name,
-            (archive::Name{archive::Kind::kSegment, recorder_.chain(), Index(12), 11, 11, 12, 12}));
+            (archive::Name{archive::Kind::kSegment, recorder_.chain(), Index(12), 12, 11, 12, 12}));
   EXPECT_FALSE(Add(recorder_, 14, 14));
   ASSERT_TRUE(Add(recorder_, 13, 13));
   EXPECT_EQ(recorder_.Seal(At(2, 13))->header.previous, first.header.name.ToString());

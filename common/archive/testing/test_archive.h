@@ -69,7 +69,7 @@ class TestLearner {
   // `through` is the learner's clock; by default it is that of the last write.
   Name Seal(Micros through = 0) {
     own_.sealed = through == 0 ? time_ + 1 : through;
-    own_.name = NameOf(Kind::kSegment, through == 0 ? time_ - 1 : through);
+    own_.name = NameOf(Kind::kSegment, through == 0 ? time_ : through);
     own_.name.number = last_.value() + 1 - entries_.size();
     COPPICE_CHECK(target_.Put(own_.name, EncodeObject(own_, std::exchange(entries_, {}))).ok());
     own_.previous = own_.name.ToString();
@@ -118,7 +118,7 @@ class TestLearner {
   std::vector<EntryPtr> entries_;
   Index last_;
   Term term_;
-  Micros time_ = 1;
+  Micros time_ = 0;
 };
 
 }  // namespace coppice::archive
