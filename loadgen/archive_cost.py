@@ -26,7 +26,7 @@ class Archived(systems.Coppice):
     """Archived is a cluster whose first learner archives to a new folder or prefix below `url`, if that is given."""
 
     def __init__(self, voters: int, learners: int, url: str, s3_flags: Sequence[str]) -> None:
-        super().__init__(voters, learners, 0)
+        super().__init__(voters, learners, 0, {"voter": [f"--quota-backend-bytes={8 << 30}"]})
         self.url, self.s3_flags = f"{url}/{uuid.uuid4().hex}" if url else "", s3_flags
 
     def begin_archive(self) -> None:
@@ -111,7 +111,7 @@ def report(title: str, samples: Sequence[dict[str, float]]) -> None:
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__, epilog="Other flags go to the learner and coppicectl.")
     parser.add_argument("--url", help="an s3:// prefix or a directory, which is not emptied; default: a temporary one")
-    parser.add_argument("--rounds", type=int, default=5, help="of the steady load")
+    parser.add_argument("--rounds", type=int, default=5, help="of the steady load; may be 0")
     parser.add_argument("--seconds", type=int, default=15, help="of each round")
     parser.add_argument("--keys", type=int, nargs="*", default=[250_000, 1_000_000], help="of each export")
     options, s3_flags = parser.parse_known_args()
