@@ -37,8 +37,10 @@ class Archived(systems.Coppice):
         self.cluster.stop(["l1"])
         self.cluster.config["extra"]["learner"] = [f"--archive={self.url}", *self.s3_flags]
         self.cluster.start("l1")
-        eventually(lambda: self.cluster.scrape("l1", required=False).count("coppice_archive_bases_total"),
-                   SETTLE_LIMIT_S)
+        eventually(lambda: self.metric("coppice_archive_bases_total"), SETTLE_LIMIT_S)
+
+    def metric(self, name: str) -> float:
+        return float(self.cluster.scrape("l1", required=False).count(name))
 
     def tiers(self) -> dict[str, Sequence[int]]:
         return {**super().tiers(), **{node.name: [self.cluster.require_pid(node.name)] for node in self.running()}}
@@ -88,10 +90,9 @@ def export_time(url: str, s3_flags: Sequence[str], keys: int) -> dict[str, float
         system.begin_archive()
         system.put(f"--keys={keys}", f"--operations={keys}", f"--rate={4 * RATE}")
         system.await_idle(SETTLE_LIMIT_S)
-        eventually(lambda: system.cluster.scrape("l1").sum("coppice_archive_spool_bytes") == 0, SETTLE_LIMIT_S)
+        eventually(lambda: system.metric("coppice_archive_spool_bytes") == 0, SETTLE_LIMIT_S)
         time.sleep(2)
-        counted = system.cluster.scrape("l1")
-        assert counted.sum("coppice_archive_bases_total") == 1, "a later base would shorten the replay"
+        assert system.metric("coppice_archive_bases_total") == 1, "a later base would shorten the replay"
         backup = f"{system.folder}/backup.db"
         found = {"save, s": system.timed_ctl("snapshot", "save", backup, "--endpoints", system.target("learner"))}
         found["restore, s"] = system.timed_ctl("snapshot", "restore", backup, f"--data-dir={system.folder}/restored")
