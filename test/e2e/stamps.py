@@ -3,6 +3,7 @@
 
 import json
 import re
+import signal
 import time
 from datetime import datetime, timezone
 from typing import Any
@@ -108,6 +109,22 @@ def follows_through_an_election(cluster: auth_cluster.Coppice) -> None:
     expect(trail(tool_at(cluster, leader), "/trail/ --prefix --stamps"), found)
 
 
+def follows_with_one_call_for_many_revisions(cluster: auth_cluster.Coppice) -> None:
+    """A call for each revision could not keep up with the writes."""
+    def calls() -> float:
+        return cluster.scrape("l1").sum("grpc_server_started_total", grpc_method="Stamps")
+
+    client = cluster.client(harness.leader(cluster))
+    with tool_at(cluster, "l1").background(f"history /many --follow --rev={client.put(b'/many')}") as running:
+        running.expect("/many")
+        before = calls()
+        running.process.send_signal(signal.SIGSTOP)
+        last = [client.put(b"/many") for _ in range(300)][-1]
+        running.process.send_signal(signal.SIGCONT)
+        running.expect(f"Revision {last}:")
+        assert 0 < calls() - before < 150, calls() - before
+
+
 def forgets_what_is_compacted(cluster: auth_cluster.Coppice) -> None:
     tool, before = tool_at(cluster), now()
     tool.ok(f"compaction {cluster.client('p1').put(b'a')}")
@@ -152,8 +169,8 @@ def main() -> int:
     results = harness.Results()
     with auth_cluster.running(auth_cluster.Coppice) as cluster:
         for case in (stamps_writes_at_every_tier, reads_and_undoes_by_time, writes_only_to_close_a_time,
-                     runs_the_manual, refuses_bad_input, follows_through_an_election, forgets_what_is_compacted,
-                     shows_authors_only_to_root):
+                     runs_the_manual, refuses_bad_input, follows_through_an_election,
+                     follows_with_one_call_for_many_revisions, forgets_what_is_compacted, shows_authors_only_to_root):
             results.case("the cluster " + case.__name__.replace("_", " "), lambda: case(cluster))
     results.case("history stays inside a namespace", stays_inside_a_namespace)
     return results.close()

@@ -11,6 +11,7 @@
 #include "client/ctl/history/span_flags.h"
 #include "client/ctl/history/summary.h"
 #include "client/ctl/history/times.h"
+#include "client/ctl/history/watch_batches.h"
 #include "client/ctl/text.h"
 
 namespace coppice::ctl {
@@ -145,14 +146,17 @@ class HistoryCommand final : public Command {
       create.set_start_revision(next);
       const auto watcher = reader.client().Watch(create, HistoryReader::Linearizable());
       Summarizer summarizer(AskServerForStamps(reader, filter_), filter_, counted);
-      etcdserverpb::WatchResponse response;
-      while (watcher->Next(response)) {
-        for (const mvccpb::Event& event : response.events()) {
-          summarizer.Add(event);
-          next = event.kv().mod_revision() + 1;
+      WatchBatches batches(*watcher);
+      for (auto batch = batches.Take(); !batch.empty(); batch = batches.Take()) {
+        for (const etcdserverpb::WatchResponse& response : batch) {
+          for (const mvccpb::Event& event : response.events()) {
+            summarizer.Add(event);
+            next = event.kv().mod_revision() + 1;
+          }
         }
         if (Outcome failed = summarizer.Flush(); failed || !more) return failed;
       }
+      const etcdserverpb::WatchResponse& response = batches.end();
       if (!response.canceled()) return session.Report(*watcher);
       if (response.cancel_reason().find("exceed the memory limit") == std::string::npos) {
         return Error(fmt::format("the trail ends before revision {}: {}", next,

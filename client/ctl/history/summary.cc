@@ -141,8 +141,9 @@ Outcome Summarizer::FetchStamps() {
   for (RevisionSummary& summary : closed_) {
     summary.stamp = reply.stamps(at++);
     if (!summary.stamp->compacted()) continue;
-    return Error(
-        fmt::format("revision {} was compacted before its stamp was read", summary.revision));
+    return Error(fmt::format(
+        "revision {} was compacted before its stamp was read; an archive may still have it",
+        summary.revision));
   }
   return {};
 }

@@ -4,6 +4,7 @@
 
 #include <utility>
 
+#include "absl/strings/str_replace.h"
 #include "absl/time/clock.h"
 #include "absl/time/time.h"
 #include "client/ctl/text.h"
@@ -22,7 +23,9 @@ bool ParseTime(std::string_view text, Micros now, Micros& time) {
   // A bare number could be meant as a revision.
   if (text == "now" || (text != "0" && ParseDuration(text, ago))) {
     time = now - ago;
-  } else if (absl::ParseTime(absl::RFC3339_full, std::string(text), &parsed, nullptr)) {
+  } else if (absl::ParseTime(absl::RFC3339_full,
+                             absl::StrReplaceAll(ToAbsl(text), {{" ", "T"}, {",", "."}}), &parsed,
+                             nullptr)) {
     time = absl::ToUnixMicros(parsed);
   } else {
     return false;
@@ -38,9 +41,10 @@ bool ParseTimeRange(std::string_view text, Micros now, Micros& from, Micros& to)
 
 Outcome ReadTime(std::string_view text, Micros& time) {
   if (ParseTime(text, WallClock(), time)) return {};
-  return BadArgs(fmt::format(
-      "{} is not a time: give one such as 2027-01-03T14:05:00Z, or 10m for ten minutes ago",
-      Quote(text)));
+  return BadArgs(
+      fmt::format("{} is not a time: give one with its zone, such as 2027-01-03T14:05:00Z, or an "
+                  "age such as 10m or 48h",
+                  Quote(text)));
 }
 
 std::string TimeText(Micros time) {

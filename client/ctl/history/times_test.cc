@@ -12,6 +12,7 @@ std::string ParsedTime(std::string_view text) {
 
 TEST(Times, AreAbsoluteOrAnAge) {
   EXPECT_EQ(ParsedTime("2027-01-03T15:05:00.25+01:00"), "2027-01-03T14:05:00.250000Z");
+  EXPECT_EQ(ParsedTime("2027-01-03 14:05:00,25+00:00"), "2027-01-03T14:05:00.250000Z");
   EXPECT_EQ(ParsedTime("1h30m"), "1970-01-01T22:30:00.000000Z");
   EXPECT_EQ(ParsedTime("now"), "1970-01-02T00:00:00.000000Z");
 }

@@ -29,7 +29,8 @@ class UndoCommand final : public Command {
     Micros to = 0;
     const bool by_time = !arguments.empty() && ParseTimeRange(arguments[0], WallClock(), from, to);
     if (!by_time && (arguments.empty() || !ParseRevisions(arguments[0], first_, last_))) {
-      return BadArgs("undo takes one revision, such as 4711, or a range, such as 4711..4720");
+      return BadArgs(
+          "undo takes one revision, such as 4711, or a range, such as 4711..4720 or 10m..now");
     }
     if (first_ == 1) return BadArgs("revision 1 is the empty store; changes start at revision 2");
     if (Outcome failed = flags_.Check()) return failed;
