@@ -67,7 +67,7 @@ StatusOr<bool> DirectoryTarget::Walk(const std::string& folder, const std::strin
     return names.status();
   }
   const bool has_objects = std::ranges::count(folder, '/') == kObjectDepth;
-  for (std::string& name : *names) name = folder + name + (has_objects ? "" : "/");
+  for (std::string& name : *names) name.insert(0, folder).append(has_objects ? "" : "/");
   std::ranges::sort(*names);
   for (const std::string& name : *names) {
     if (!has_objects) {

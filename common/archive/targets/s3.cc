@@ -2,6 +2,9 @@
 
 #include <curl/curl.h>
 #include <fmt/format.h>
+#include <netinet/in.h>
+#include <netinet/tcp.h>
+#include <sys/socket.h>
 
 #include <array>
 #include <chrono>
@@ -19,7 +22,9 @@ namespace {
 using CurlLong = long;  // NOLINT(google-runtime-int): the type of libcurl's options
 
 constexpr CurlLong kConnectSeconds = 10;
-// A transfer fails if it is slower than this for so long.
+// A transfer fails if it is slower than this for so long. An upload gets a second more for each
+// kUploadBytesPerSecond, because buffers on the way hide the progress of its end.
+constexpr std::size_t kUploadBytesPerSecond = 64U << 10;
 constexpr CurlLong kStalledBytesPerSecond = 100;
 constexpr CurlLong kStalledSeconds = 20;
 constexpr std::chrono::milliseconds kFirstRetryPause{100};
@@ -55,6 +60,8 @@ class S3Target::Connection {
     COPPICE_ASSIGN_OR_RETURN(const S3Credentials keys, target_.location_.CurrentCredentials());
     const Headers headers = HeadersFor(body, keys);
     Configure(url, keys);
+    Set(CURLOPT_LOW_SPEED_TIME,
+        kStalledSeconds + static_cast<CurlLong>(body.size() / kUploadBytesPerSecond));
     Set(CURLOPT_HTTPHEADER, headers.get());
     Set(CURLOPT_CUSTOMREQUEST, std::string(method).c_str());
     if (!body.empty()) {
@@ -105,7 +112,7 @@ class S3Target::Connection {
     Set(CURLOPT_NOSIGNAL, CurlLong{1});
     Set(CURLOPT_CONNECTTIMEOUT, kConnectSeconds);
     Set(CURLOPT_LOW_SPEED_LIMIT, kStalledBytesPerSecond);
-    Set(CURLOPT_LOW_SPEED_TIME, kStalledSeconds);
+    Set(CURLOPT_SOCKOPTFUNCTION, &Connection::OnSocket);
     Set(CURLOPT_ERRORBUFFER, error_.data());
     Set(CURLOPT_WRITEFUNCTION, &Connection::OnData);
     Set(CURLOPT_WRITEDATA, this);
@@ -117,6 +124,13 @@ class S3Target::Connection {
   template <typename Value>
   void Set(CURLoption option, Value value) {
     curl_easy_setopt(curl_.get(), option, value);
+  }
+
+  // libcurl counts what the kernel has accepted as sent, so that must stay close to the truth.
+  static int OnSocket(void* /*unused*/, curl_socket_t socket, curlsocktype /*purpose*/) {
+    const int unsent_bytes_max = 256 << 10;
+    setsockopt(socket, IPPROTO_TCP, TCP_NOTSENT_LOWAT, &unsent_bytes_max, sizeof(unsent_bytes_max));
+    return CURL_SOCKOPT_OK;
   }
 
   static std::size_t OnData(char* data, std::size_t /*one*/, std::size_t size, void* self) {
