@@ -210,7 +210,8 @@ void Archiver::BeginBaseOrPrune() {
   const bool recording = recorder_ && !unchecked_ && tier_.core().applied() == recorder_->last();
   if (recording && schedule_.IsDue(now, tier_.core().store().HistoryBytes())) {
     schedule_.Began(now);
-    base_writer_.Begin(recorder_->chain(), schedule_.has_base() ? "" : gap_);
+    const std::string cause = gap_.empty() ? "the learner began with an empty spool" : gap_;
+    base_writer_.Begin(recorder_->chain(), schedule_.has_base() ? "" : cause);
   } else if (std::exchange(prunes_, false) && options_.retention != 0) {
     Prune();
   }

@@ -279,6 +279,14 @@ def history_always_shows_authors():
         assert " by app from " in (listed := archive.ok(f"history --rev={expected['history'][0]['revision']}")), listed
 
 
+def history_says_where_the_archive_ends():
+    with unpacked(FIRST_FORMAT) as (_, archive, expected):
+        done = archive.run(f"history --since={archive.stretches()[-1]['to']}")
+        expect((done.returncode, done.stdout), (0, ""))
+        assert re.fullmatch(rf"The archive ends at \S+ \(revision {expected['history'][-1]['revision']}\)\.\n",
+                            done.stderr), done
+
+
 def a_killed_export_leaves_no_scratch_directory():
     with unpacked(FIRST_FORMAT) as (mock, archive, _), tempfile.TemporaryDirectory() as scratch:
         stall, archive.variables = mock.inject("stall", "GET .*/part/"), f"TMPDIR={scratch}"
@@ -372,5 +380,6 @@ if __name__ == "__main__":
     archiving.main([the_manual_works_with_s3, the_manual_works_with_a_directory,
                     errors_lost_replies_and_small_pages_lose_nothing, a_redirect_is_not_followed,
                     credentials_rotate_over_tls, bad_flags_and_urls_are_refused, each_stored_format_is_read,
-                    history_always_shows_authors, a_killed_export_leaves_no_scratch_directory],
+                    history_always_shows_authors, history_says_where_the_archive_ends,
+                    a_killed_export_leaves_no_scratch_directory],
                    [seaweedfs_holds_an_archive, a_nearly_full_disk_loses_its_spool, the_spool_goes_before_a_kept_store])

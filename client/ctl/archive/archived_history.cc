@@ -9,6 +9,7 @@
 #include <vector>
 
 #include "common/api/stamp_author.h"
+#include "common/archive/restore.h"
 #include "common/mvcc/stamps/stamp_reader.h"
 
 namespace coppice::ctl {
@@ -55,6 +56,9 @@ class ArchiveLister {
     }
     return OkStatus();
   }
+
+  // Whether more revisions were wanted.
+  bool more() const { return more_; }
 
  private:
   struct Start {
@@ -128,22 +132,40 @@ class ArchiveLister {
   mvcc::StampReader* stamps_ = nullptr;  // within Add
 };
 
+// If no history reaches the range's time, the one that ends last fits. If none has its first
+// revision, those with later ones do.
+bool FitsRange(const std::vector<archive::History>& all, const ArchivedRange& range,
+               const archive::History& history) {
+  const auto end_time = [](const archive::History& each) {
+    return archive::EndTimeOf(EndOf(each));
+  };
+  if (range.since != 0) {
+    return end_time(history) >=
+           std::min(range.since, end_time(*std::ranges::max_element(all, {}, end_time)));
+  }
+  const auto has_first = [&range](const archive::History& each) {
+    return archive::Spans(each, {.revision = range.first});
+  };
+  return std::ranges::any_of(all, has_first) ? has_first(history)
+                                             : EndOf(history).revision >= range.first;
+}
+
 }  // namespace
 
 Outcome ListArchived(const ArchiveFlags& flags, const ArchivedRange& range,
                      const SummaryFilter& filter, const TakeSummary& take) {
   OpenArchive archive;
   if (Outcome failed = archive.Open(flags)) return failed;
-  const auto fits = [&range](const archive::History& history) {
-    return std::ranges::any_of(history.chains, [&range](const archive::Chain& chain) {
-      return chain.end.revision >= range.first && archive::EndTimeOf(chain.end) >= range.since;
-    });
-  };
+  const auto fits = std::bind_front(FitsRange, std::cref(archive.histories()), std::cref(range));
   const archive::History* history = nullptr;
   if (Outcome failed = archive.Choose(fits, history)) return failed;
-  const Status listed = ArchiveLister(archive, range, filter, take).List(*history);
+  ArchiveLister lister(archive, range, filter, take);
+  const Status listed = lister.List(*history);
   archive.ClearProgress();
-  return listed.ok() ? Outcome() : ErrorOf(listed);
+  if (!listed.ok()) return ErrorOf(listed);
+  std::fflush(stdout);
+  if (lister.more()) fmt::print(stderr, "The archive ends at {}.\n", EndText(EndOf(*history)));
+  return {};
 }
 
 }  // namespace coppice::ctl

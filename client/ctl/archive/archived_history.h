@@ -12,8 +12,9 @@ struct ArchivedRange {
   Micros since = 0;
 };
 
-// Passes the archive's revisions of that range to `take`, in order. It reports gaps on standard
-// error, and fails at a damaged object that no other one replaces. Blocks.
+// Passes the archive's revisions of that range to `take`, in order. It reports gaps and the
+// archive's end on standard error, and fails at a damaged object that no other one replaces.
+// Blocks.
 Outcome ListArchived(const ArchiveFlags& flags, const ArchivedRange& range,
                      const SummaryFilter& filter, const TakeSummary& take);
 

@@ -19,11 +19,8 @@ constexpr std::size_t kArchiveReadsAhead = 7;
 std::string HistoryLines(const std::vector<const archive::History*>& histories) {
   std::string lines;
   for (const archive::History* history : histories) {
-    const auto last = std::ranges::max_element(
-        history->chains, {},
-        [](const archive::Chain& chain) { return archive::EndTimeOf(chain.end); });
     lines += fmt::format("\n  {}: {} to {}", HistoryTitle(*history),
-                         EndText(history->chains.front().bases.front()), EndText(last->end));
+                         EndText(history->chains.front().bases.front()), EndText(EndOf(*history)));
   }
   return lines;
 }
@@ -65,7 +62,9 @@ Outcome OpenArchive::Choose(const std::function<bool(const archive::History&)>& 
     if (histories_.size() == 1 || fits(history)) fitting.push_back(&history);
   }
   if (fitting.empty())
-    return Error("no history of the archive has that moment:" + HistoryLines(all));
+    return Error(
+        "that moment is outside these histories, or in a gap that `archive status` shows:" +
+        HistoryLines(all));
   if (fitting.size() > 1) {
     return Error("several histories fit; choose one with --history=ID:" + HistoryLines(fitting));
   }
@@ -87,6 +86,17 @@ StatusOr<const archive::Workspace*> OpenArchive::MakeWorkspace() {
                                                 scratch_->path() + "/store",
                                                 kArchiveReadsAhead,
                                                 show});
+}
+
+const archive::Name& EndOf(const archive::History& history) {
+  const auto end_time = [](const archive::Chain& chain) { return archive::EndTimeOf(chain.end); };
+  return std::ranges::max_element(history.chains, {}, end_time)->end;
+}
+
+Failure ErrorOf(const Status& status) {
+  const bool full = absl::IsResourceExhausted(status) &&
+                    MessageOf(status).find("/coppicectl-") != std::string_view::npos;
+  return Error(fmt::format("{}{}", MessageOf(status), full ? ", or set TMPDIR to another" : ""));
 }
 
 std::string EndText(const archive::Name& name) {

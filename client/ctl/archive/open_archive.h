@@ -49,9 +49,9 @@ class OpenArchive {
   ProgressBar bar_{"Reading", ProgressUnit::kRevisions};
 };
 
-inline Failure ErrorOf(const Status& status) {
-  return Error(std::string(MessageOf(status)));
-}
+Failure ErrorOf(const Status& status);
+// Its latest object.
+const archive::Name& EndOf(const archive::History& history);
 // "2027-01-03T14:05:00.000000Z (revision 4711)", for a chain that ends with this object.
 std::string EndText(const archive::Name& name);
 // "History 5c1d... of cluster 8e9e..."
