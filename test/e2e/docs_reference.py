@@ -3,6 +3,7 @@
 import os
 import re
 import subprocess
+import tempfile
 
 from harness import BIN_DIR, coppice, http_get
 from support.docs_pages import Page, assert_none
@@ -54,7 +55,7 @@ def tool_flags():
 
 def metrics():
     problems = []
-    with coppice(1, 1, 1) as cluster:
+    with tempfile.TemporaryDirectory() as archive, coppice(1, 1, 1, {"learner": [f"--archive={archive}"]}) as cluster:
         for name, sections in METRIC_SECTIONS.items():
             address = cluster.node(name).client
             output("coppicectl", f"--endpoints={address}", "get", "key")  # Some metrics appear with the first call.

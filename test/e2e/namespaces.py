@@ -124,6 +124,8 @@ def the_gateway_and_websocket_are_inside(site):
 def calls_about_all_keys_are_refused(site):
     with stubs.channel(site.a) as channel:
         for (_, rpc), (path, *_) in stubs.ADMIN_METHODS.items():
+            if rpc in ("RevisionAt", "Stamps"):  # stamps.py checks that they stay inside
+                continue
             try:
                 channel.unary_unary(path)(b"", timeout=20)
                 raise AssertionError(f"{rpc} was served")
