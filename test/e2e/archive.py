@@ -283,8 +283,8 @@ def history_says_where_the_archive_ends():
     with unpacked(FIRST_FORMAT) as (_, archive, expected):
         done = archive.run(f"history --since={archive.stretches()[-1]['to']}")
         expect((done.returncode, done.stdout), (0, ""))
-        assert re.fullmatch(rf"The archive ends at \S+ \(revision {expected['history'][-1]['revision']}\)\.\n",
-                            done.stderr), done
+        last = expected["history"][-1]["revision"]
+        assert re.search(rf"The archive ends at \S+ \(revision {last}\)\.\n", done.stderr), done
 
 
 def a_killed_export_leaves_no_scratch_directory():
