@@ -16,6 +16,8 @@ from support.memory_groups import MemoryGroups
 VOTERS, RELAY, LEARNER, PROXIES = ["v1", "v2", "v3"], "l1", "l2", ["p1", "p2"]
 STORES = [*VOTERS, RELAY, LEARNER]
 NODES = STORES + PROXIES
+NAMESPACE = "/registry/pods/ns-0000/"  # hotPrefix in client/workload.go
+NAMESPACED = ["v1", RELAY, *PROXIES]  # have a second listener, with that namespace
 TOKEN_TTL_S = 5
 PATIENCE_S = 300  # for a condition that must come true; only a failing run waits this long
 COMMAND_LIMIT_S = 1800
@@ -27,6 +29,11 @@ class Setup(NamedTuple):
     quota_bytes: int
     limit_mib: int  # of each node's memory
     threads: tuple[int, int]
+
+
+def namespace_url(node: Node) -> str:
+    """Uses a port of the cluster's block that only a 21st node of that role would use."""
+    return f"https://{node.host}:{node.client_port + 60}"
 
 
 class SoakCluster(Cluster):
@@ -50,6 +57,8 @@ class SoakCluster(Cluster):
         words = super().command(node)
         if node.name == LEARNER:
             words[words.index("--upstream") + 1] = f"https://{self.node(RELAY).peer}"
+        if node.name in NAMESPACED:
+            words[words.index("--listen-client-urls") + 1] += f",{namespace_url(node)}?namespace={NAMESPACE}"
         if node.role == "proxy":
             words.append("--connections-per-thread=1")
         elif self.threads[node.name] > min(self.setup.threads):
@@ -119,6 +128,7 @@ class Client:
                                         start_new_session=True)
         cert, key = cluster.authority.certify("client")
         self._send(nodes=[{"name": node.name, "endpoint": f"https://{node.client}"} for node in cluster.nodes()],
+                   tenants=[{"name": name, "endpoint": namespace_url(cluster.node(name))} for name in NAMESPACED],
                    ca=cluster.authority.path("ca.pem"), cert=cert, key=key, user=USER, password=PASSWORD,
                    rootPassword=cluster.root_password(), keys=keys, seed=seed, tokenTTLSeconds=TOKEN_TTL_S)
 

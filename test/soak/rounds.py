@@ -29,7 +29,8 @@ PATHS = ["leader change", "snapshot into a running voter", "snapshot into a runn
          "compaction", "NOSPACE and recovery", "certificate reload", "idle trim", "token expiry", "read lease",
          "relaying"]
 CHECKS = ["writes", "conflicts", "linearizable reads", "leased reads", "bounded reads", "serializable reads", "lists",
-          "watch responses", "watch moves", "lock holders", "repeated locks", "lease expiries"]
+          "watch responses", "watch moves", "lock holders", "repeated locks", "lease expiries",
+          "namespace writes", "namespace lists"]
 
 
 class Recovery(NamedTuple):

@@ -187,6 +187,11 @@ func (w *workload) settle() error {
 				return fmt.Errorf("the watch at %s is at revision %d, and lacks %d", n.name, reached, revision)
 			}
 		}
+		for _, t := range w.tenants {
+			if reached := t.watched.Load(); reached < revision {
+				return fmt.Errorf("the watch at %s is at revision %d, and lacks %d", t.name, reached, revision)
+			}
+		}
 		return nil
 	})
 }

@@ -26,7 +26,7 @@ import (
 const windowRevisions = 400_000
 
 type config struct {
-	Nodes           []struct{ Name, Endpoint string }
+	Nodes, Tenants  []struct{ Name, Endpoint string }
 	CA, Cert, Key   string
 	User, Password  string
 	RootPassword    string
@@ -74,7 +74,7 @@ func sleeper(cfg config, secure *tls.Config, endpoints []string, check *checker)
 		return err
 	}
 	client := connect(secure, cfg.User, cfg.Password, endpoints, grpc.WithChainUnaryInterceptor(observe))
-	n, worked := &node{"any node", client, check}, false
+	n, worked := &node{name: "any node", client: client, check: check}, false
 	return func(*rand.Rand) {
 		refused.Store(false)
 		_, err := n.get(context.Background(), "linearizable reads", podKey(0), check.floor())
@@ -95,10 +95,14 @@ func newWorkload(cfg config) *workload {
 	}
 	var endpoints []string
 	for _, n := range cfg.Nodes {
-		w.nodes = append(w.nodes, &node{n.Name, w.dial([]string{n.Endpoint}), w.check})
+		w.nodes = append(w.nodes, &node{name: n.Name, client: w.dial([]string{n.Endpoint}), check: w.check})
 		endpoints = append(endpoints, n.Endpoint)
 	}
-	w.root = &node{"any node", connect(secure, "root", cfg.RootPassword, endpoints), w.check}
+	for _, t := range cfg.Tenants {
+		n := &node{t.Name + "'s namespace", w.dial([]string{t.Endpoint}), w.check, hotPrefix}
+		w.tenants = append(w.tenants, &tenant{node: n})
+	}
+	w.root = &node{name: "any node", client: connect(secure, "root", cfg.RootPassword, endpoints), check: w.check}
 	w.every(10*time.Millisecond, func(rng *rand.Rand) { w.follow(pick(rng, w.nodes)) })
 	w.every(3*time.Duration(cfg.TokenTTLSeconds)*time.Second, sleeper(cfg, secure, endpoints, w.check))
 	return w

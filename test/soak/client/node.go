@@ -23,9 +23,10 @@ var errConflict = errors.New("the comparison failed")
 
 // A node makes requests at one server, and passes every response to the checker.
 type node struct {
-	name   string
-	client *clientv3.Client
-	check  *checker
+	name      string
+	client    *clientv3.Client
+	check     *checker
+	namespace string // of its listener; methods take and check full keys all the same
 }
 
 // A mutation is a write with its value. A nil value deletes the key.
@@ -80,11 +81,12 @@ func summarize(kvs []*mvccpb.KeyValue, into *summary) {
 func (n *node) get(ctx context.Context, kind, key string, floor int64) (int64, error) {
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
-	response, err := n.client.Get(ctx, key)
+	response, err := n.client.Get(ctx, n.inside(key))
 	if n.failed(err) {
 		return 0, err
 	}
 	var got summary
+	n.expand(response.Kvs...)
 	summarize(response.Kvs, &got)
 	if kind == "leased reads" {
 		n.check.leasedRead(n.name, scope{key: key}, floor, response.Header.Revision, got)
@@ -101,10 +103,11 @@ func (n *node) get(ctx context.Context, kind, key string, floor int64) (int64, e
 func (n *node) list(kind, prefix string, limit int64) (revision int64, err error) {
 	var got summary
 	var total int64
-	floor, from, end := n.check.floor(), prefix, clientv3.GetPrefixRangeEnd(prefix)
+	floor, from, end := n.check.floor(), prefix, n.prefixEnd(prefix)
 	for more := true; more; {
 		ctx, cancel := context.WithTimeout(context.Background(), requestTimeout)
-		page, err := n.client.Get(ctx, from, clientv3.WithRange(end), clientv3.WithLimit(limit), clientv3.WithRev(revision))
+		page, err := n.client.Get(ctx, n.inside(from), clientv3.WithRange(end), clientv3.WithLimit(limit),
+			clientv3.WithRev(revision))
 		cancel()
 		if is(err, rpctypes.ErrCompacted) {
 			n.check.reportedCompacted(n.name, revision)
@@ -119,6 +122,7 @@ func (n *node) list(kind, prefix string, limit int64) (revision int64, err error
 			n.check.fail("%s listed %s at revision %d: after %d of %d keys, a page has %d keys, count %d and more %v",
 				n.name, prefix, revision, got.keys, total, len(page.Kvs), page.Count, page.More)
 		}
+		n.expand(page.Kvs...)
 		for _, kv := range page.Kvs {
 			if string(kv.Key) < from {
 				n.check.fail("%s listed %s out of order at revision %d", n.name, kv.Key, revision)
@@ -140,20 +144,20 @@ func (n *node) commit(mutations []mutation, guards ...clientv3.Cmp) (int64, erro
 	guarded := len(guards) > 0
 	for _, m := range mutations {
 		if m.expect != anyRevision {
-			guards = append(guards, clientv3.Compare(clientv3.ModRevision(m.key), "=", m.expect))
+			guards = append(guards, clientv3.Compare(clientv3.ModRevision(n.inside(m.key)), "=", m.expect))
 		}
 		if m.value == nil {
-			writes, ops = append(writes, write{m.key, 0, m.expect}), append(ops, clientv3.OpDelete(m.key))
+			writes, ops = append(writes, write{m.key, 0, m.expect}), append(ops, clientv3.OpDelete(n.inside(m.key)))
 		} else {
 			writes = append(writes, write{m.key, digestOf(m.value), m.expect})
-			ops = append(ops, clientv3.OpPut(m.key, string(m.value), clientv3.WithLease(m.lease)))
+			ops = append(ops, clientv3.OpPut(n.inside(m.key), string(m.value), clientv3.WithLease(m.lease)))
 		}
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), requestTimeout)
 	defer cancel()
 	first, floor := mutations[0], n.check.floor()
 	n.check.announce(writes)
-	response, err := n.client.Txn(ctx).If(guards...).Then(ops...).Else(clientv3.OpGet(first.key)).Commit()
+	response, err := n.client.Txn(ctx).If(guards...).Then(ops...).Else(clientv3.OpGet(n.inside(first.key))).Commit()
 	if n.failed(err) {
 		if hadNoEffect(err) {
 			n.check.refused(n.name, writes)
@@ -167,6 +171,7 @@ func (n *node) commit(mutations []mutation, guards ...clientv3.Cmp) (int64, erro
 	n.check.refused(n.name, writes)
 	var got summary
 	kvs := response.Responses[0].GetResponseRange().Kvs
+	n.expand(kvs...)
 	summarize(kvs, &got)
 	n.check.read("conflicts", n.name, scope{key: first.key}, floor, response.Header.Revision, got)
 	unchanged := len(kvs) == 0 && first.expect == 0 || len(kvs) == 1 && kvs[0].ModRevision == first.expect
@@ -195,7 +200,7 @@ func (n *node) clear(prefix string) error {
 	defer cancel()
 	floor := n.check.floor()
 	n.check.announce(writes)
-	response, err := n.client.Delete(ctx, prefix, clientv3.WithPrefix())
+	response, err := n.client.Delete(ctx, n.inside(prefix), clientv3.WithRange(n.prefixEnd(prefix)))
 	if !n.failed(err) && response.Deleted > 0 {
 		n.check.acknowledged(n.name, writes, floor, response.Header.Revision)
 	}

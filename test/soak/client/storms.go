@@ -35,7 +35,7 @@ func (w *workload) storm(nodes []*node, calls int, f func(crowd []*node) error, 
 	crowd := make([]*node, len(nodes)+calls/callsPerConnection)
 	w.inParallel(8, len(crowd), func(i int, _ *rand.Rand) error {
 		n := nodes[i%len(nodes)]
-		crowd[i] = &node{n.name, w.dial(n.client.Endpoints(), options...), w.check}
+		crowd[i] = &node{n.name, w.dial(n.client.Endpoints(), options...), w.check, n.namespace}
 		return nil
 	})
 	for _, n := range crowd {

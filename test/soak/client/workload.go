@@ -35,6 +35,7 @@ const (
 // comes back from a fault finds requests waiting.
 type workload struct {
 	nodes    []*node
+	tenants  []*tenant
 	root     *node // connected to all nodes
 	check    *checker
 	keys     int
@@ -88,12 +89,15 @@ func (w *workload) unlessQuiet(pause time.Duration, step func(*rand.Rand)) {
 func (w *workload) start() {
 	for i, n := range w.nodes {
 		i, n := i, n
-		w.unlessQuiet(150*time.Millisecond, func(rng *rand.Rand) { w.update(n, rng) })
+		w.unlessQuiet(150*time.Millisecond, func(rng *rand.Rand) { w.update(n, w.keys, rng) })
 		w.unlessQuiet(3*time.Second, func(rng *rand.Rand) {
 			n.list("lists", directoryOf(podKey(rng.Intn(2)*rng.Intn(w.keys))), pageKeys)
 		})
 		w.startReaders(n)
 		w.every(100*time.Millisecond, func(*rand.Rand) { w.inform(n, &w.watched[i]) })
+	}
+	for _, t := range w.tenants {
+		w.startTenant(t)
 	}
 	w.unlessQuiet(time.Second, func(rng *rand.Rand) { pick(rng, w.nodes).put(configKey(rng), w.value(rng, podBytes)) })
 	w.unlessQuiet(2*time.Minute, func(rng *rand.Rand) { pick(rng, w.nodes).list("full lists", podPrefix, 10*pageKeys) })
@@ -135,24 +139,25 @@ func (w *workload) startReaders(n *node) {
 	})
 }
 
-// update reads a pod, and then creates, replaces or deletes it unless it has changed.
-func (w *workload) update(n *node, rng *rand.Rand) {
+// update reads one of the first `keys` pods, and then creates, replaces or deletes it unless it has changed.
+func (w *workload) update(n *node, keys int, rng *rand.Rand) error {
 	index, size := rng.Intn(hotKeys), hotPodBytes
 	if rng.Intn(4) == 0 {
-		index, size = rng.Intn(w.keys), podBytes
+		index, size = rng.Intn(keys), podBytes
 	}
 	mod, err := n.get(context.Background(), "linearizable reads", podKey(index), w.check.floor())
 	if err != nil {
-		return
+		return err
 	}
 	m := mutation{key: podKey(index), value: w.value(rng, size), expect: mod}
 	if mod != 0 && index < hotKeys && rng.Intn(10) == 0 {
 		m.value = nil
 	}
-	n.commit([]mutation{m})
+	_, err = n.commit([]mutation{m})
 	if rng.Intn(20) == 0 { // a controller with an outdated cache
 		n.commit([]mutation{{key: m.key, value: w.value(rng, size), expect: mod}})
 	}
+	return err
 }
 
 // inform lists and then watches, like a Kubernetes informer, until the watch ends. etcd's client
@@ -167,8 +172,8 @@ func (w *workload) inform(n *node, through *atomic.Int64) {
 	}
 	ctx, cancel := context.WithCancel(context.Background())
 	defer cancel()
-	for response := range n.client.Watch(ctx, hotPrefix, clientv3.WithPrefix(), clientv3.WithPrevKV(),
-		clientv3.WithRev(through.Load()+1)) {
+	for response := range n.client.Watch(ctx, n.inside(hotPrefix), clientv3.WithRange(n.prefixEnd(hotPrefix)),
+		clientv3.WithPrevKV(), clientv3.WithRev(through.Load()+1)) {
 		if response.CompactRevision != 0 {
 			w.check.reportedCompacted(n.name, through.Swap(0)+1)
 			w.check.count("compacted watches")
@@ -178,6 +183,7 @@ func (w *workload) inform(n *node, through *atomic.Int64) {
 		}
 		var events []event
 		for _, e := range response.Events {
+			n.expand(e.Kv, e.PrevKv)
 			events = append(events, eventOf(e.Kv, e.PrevKv))
 		}
 		if len(events) > 0 {
