@@ -2,6 +2,7 @@
 
 import contextlib
 import json
+import os
 import random
 import select
 import signal
@@ -18,6 +19,9 @@ STORES = [*VOTERS, RELAY, LEARNER]
 NODES = STORES + PROXIES
 NAMESPACE = "/registry/pods/ns-0000/"  # hotPrefix in client/workload.go
 NAMESPACED = ["v1", RELAY, *PROXIES]  # have a second listener, with that namespace
+ARCHIVER = RELAY  # which every round kills or restarts
+# Retention keeps two bases and the log after them, which is at most about four minutes of it.
+ARCHIVE_FLAGS = ["--archive-base-interval=2m", "--archive-retention=1s", "--archive-min-bases=2"]
 TOKEN_TTL_S = 5
 PATIENCE_S = 300  # for a condition that must come true; only a failing run waits this long
 COMMAND_LIMIT_S = 1800
@@ -29,6 +33,7 @@ class Setup(NamedTuple):
     quota_bytes: int
     limit_mib: int  # of each node's memory
     threads: tuple[int, int]
+    archives: bool = False
 
 
 def namespace_url(node: Node) -> str:
@@ -45,6 +50,7 @@ class SoakCluster(Cluster):
     def __init__(self, folder: str, setup: Setup, rng: random.Random) -> None:
         super().__init__(folder, harness.BIN_DIR)
         self.setup, self.quota_bytes = setup, setup.quota_bytes
+        self.archive = os.path.join(self.folder, "archive")
         self.groups: MemoryGroups | None = None
         self.peak_mib = dict.fromkeys(NODES, 0)
         self.threads = {"v3": rng.choice(setup.threads)}
@@ -57,6 +63,8 @@ class SoakCluster(Cluster):
         words = super().command(node)
         if node.name == LEARNER:
             words[words.index("--upstream") + 1] = f"https://{self.node(RELAY).peer}"
+        if node.name == ARCHIVER and self.setup.archives:
+            words += [f"--archive={self.archive}", *ARCHIVE_FLAGS]
         if node.name in NAMESPACED:
             words[words.index("--listen-client-urls") + 1] += f",{namespace_url(node)}?namespace={NAMESPACE}"
         if node.role == "proxy":
@@ -70,6 +78,7 @@ class SoakCluster(Cluster):
         return self.groups.launcher(node.name) if self.groups else [], harness.server_environment()
 
     def set_up(self) -> None:
+        os.mkdir(self.archive)
         for name in NODES:
             self.start(name)
         self.wait_ready(NODES, PATIENCE_S)

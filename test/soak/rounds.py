@@ -14,7 +14,7 @@ from collections.abc import Callable, Iterator
 from typing import Any, NamedTuple
 
 import harness  # noqa: F401  (extends sys.path)
-from cluster import HOST, memory_mib
+from cluster import HOST, disk_mib, memory_mib
 from rig import LEARNER, NODES, PATIENCE_S, RELAY, STORES, VOTERS, Client, SoakCluster
 from samples import Recorder, cpu_ticks
 from storms import SIZES, Storm
@@ -25,6 +25,7 @@ LOG_ENTRIES_KEPT, LARGE_BYTES = 100_000, 64 << 10
 PEER_TIMEOUT_S = 5
 TRIM_LIMIT_S = 60
 TRIMMED_MIB_MIN = 48  # the trim shrinks two caches of 64 MiB
+ARCHIVE_MIB_MAX, ARCHIVE_QUOTAS_MAX = 2048, 4  # their sum holds two rounds' floods and ballast, and the bases
 PATHS = ["leader change", "snapshot into a running voter", "snapshot into a running learner", "log truncation",
          "compaction", "NOSPACE and recovery", "certificate reload", "idle trim", "token expiry", "read lease",
          "relaying"]
@@ -47,6 +48,7 @@ class Rounds:
         self.done = 0
         self.proven: collections.Counter[str] = collections.Counter()
         self.recoveries: list[Recovery] = []
+        self.archive_mib = 0.0  # the most at the end of a round
 
     def run(self, until: float) -> None:
         """Runs one round, and lengthens it with more crashes until about the monotonic time `until`."""
@@ -71,6 +73,7 @@ class Rounds:
             name = self.rng.choice(NODES)
             (self.pause if name in (*SURVIVORS, LEARNER) or self.rng.random() < 0.5 else self.restart)(name)
         self.require_progress(before)
+        self.require_bounded_archive()
         self.done += 1
 
     def run_storm_round(self, storms: list[Storm]) -> None:
@@ -303,6 +306,11 @@ class Rounds:
         served = self.leased_reads()
         self.wait("a read served by a lease", lambda: self.leased_reads() > served)
         self.prove("read lease", f"{served:.0f} reads so far")
+
+    def require_bounded_archive(self) -> None:
+        self.archive_mib = max(self.archive_mib, disk_mib(self.cluster.archive))
+        limit_mib = ARCHIVE_MIB_MAX + ARCHIVE_QUOTAS_MAX * (self.cluster.quota_bytes >> 20)
+        assert self.archive_mib <= limit_mib, f"the archive takes {self.archive_mib:.0f} MiB, above {limit_mib}"
 
     def leased_reads(self) -> float:
         return sum(self.cluster.metric(name, "coppice_read_lease_reads_total", served="leased") for name in STORES)

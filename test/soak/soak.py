@@ -19,13 +19,14 @@ from pathlib import Path
 import harness
 import samples
 import storms
+from archive import ArchiveCheck
 from rig import NODES, Client, Setup, SoakCluster
 from rounds import PATHS, RECOVERY_S, Recovery, Rounds
 from support.go_clients import go
 from support.memory_groups import memory_groups
 
 ROUND_S, ROUND_S_PER_KEY = 180, 120e-6  # which keeps the average load well below one core
-FREE_BYTES_MIN, FREE_BYTES_PER_KEY = 3 << 30, 2000
+FREE_BYTES_MIN, FREE_BYTES_PER_KEY = 4 << 30, 3000
 LIMIT_MIB_MIN, KEYS_PER_MIB = 4096, 500  # from 4 GiB on, a node's buffers have their full size
 FULL_STORMS_MINUTES = 9
 PR_SET_THP_DISABLE = 41
@@ -74,7 +75,7 @@ def memory_report(cluster: SoakCluster) -> str:
             f"MiB. Peak resident MiB: {', '.join(f'{name} {mib}' for name, mib in cluster.peak_mib.items())}.")
 
 
-def report(title: str, passed: bool, rounds: Rounds, levels: list[samples.Level]) -> str:
+def report(title: str, passed: bool, rounds: Rounds, levels: list[samples.Level], archive: list[str]) -> str:
     slowest = max(rounds.recoveries, default=Recovery(0, 0, "none"))
     own_s = max((recovery.own_s for recovery in rounds.recoveries), default=0)
     times = os.times()
@@ -86,6 +87,7 @@ def report(title: str, passed: bool, rounds: Rounds, levels: list[samples.Level]
              f"{slowest.wall_s:.1f} s (slowest: {slowest.fault}). Without other programs' share of the CPUs, "
              f"that is at most {own_s:.1f} s; the limit is {RECOVERY_S} s.", "",
              memory_report(rounds.cluster), "",
+             " ".join([f"After a round, the archive took at most {rounds.archive_mib:.0f} MiB.", *archive]), "",
              "| Rare path | Times proven |", "|---|---|",
              *(f"| {path} | {rounds.proven[path]} |" for path in PATHS), "",
              "| History | Count |", "|---|---|",
@@ -125,15 +127,18 @@ def running(program: str, setup: Setup, seed: int, out: Path, data: Path | None 
 
 def soak(program: str, title: str, args: argparse.Namespace, results: harness.Results) -> str:
     """Runs the rounds of faults, and returns their report."""
-    setup = Setup(args.keys, (128 << 20) + 300 * args.keys, max(LIMIT_MIB_MIN, args.keys // KEYS_PER_MIB), (1, 4))
+    setup = Setup(args.keys, (128 << 20) + 300 * args.keys, max(LIMIT_MIB_MIN, args.keys // KEYS_PER_MIB), (1, 4),
+                  archives=True)
     with running(program, setup, args.seed, args.out) as rounds:
-        results.case("every rare path happens, nodes recover, and the history is correct",
-                     run_rounds, rounds, args.minutes, args.keys)
+        archive = ArchiveCheck(rounds)
+        if results.case("every rare path happens, nodes recover, and the history is correct",
+                        run_rounds, rounds, args.minutes, args.keys):
+            results.case("the archive is intact, and its export equals the cluster", archive.run)
     if levels := samples.levels(rounds.recorder.samples):
         results.case("memory, descriptors, threads and disk level off", require_level, levels)
     if not samples.plot(rounds.recorder.samples, rounds.recorder.marks, title, args.out / "soak.png"):
         print("no plot: matplotlib is missing")
-    return report(title, not results.failed, rounds, levels)
+    return report(title, not results.failed, rounds, levels, archive.findings)
 
 
 def storm_round(program: str, args: argparse.Namespace, results: harness.Results) -> str:

@@ -108,6 +108,7 @@ func (w *workload) start() {
 	for i := 0; i < 2; i++ {
 		w.unlessQuiet(time.Second, w.contendImpatiently)
 	}
+	w.unlessQuiet(2*time.Second, w.rotateLeases())
 	previous := w.check.modelRevision()
 	w.unlessQuiet(30*time.Second, func(*rand.Rand) { // like Kubernetes, it keeps one interval of history
 		if w.storming.Load() {
