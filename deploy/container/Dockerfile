@@ -14,10 +14,12 @@ COPY coppice-$VERSION-linux-$TARGETARCH.tar.gz /coppice.tar.gz
 RUN mkdir /tree \
  && tar -xzf /coppice.tar.gz -C /tree --strip-components=1 --exclude=bin/coppice-local --exclude=share/coppice
 
-# The public CAs, which verify an archive's S3 endpoint.
+# The public CAs, which verify an archive's S3 endpoint. Nothing else needs them, so an offline build goes on.
 FROM $BASE AS certificates
 RUN test -s /etc/ssl/certs/ca-certificates.crt \
- || { apt-get update && apt-get install --yes --no-install-recommends ca-certificates; }
+ || { apt-get update && apt-get install --yes --no-install-recommends ca-certificates; } \
+ || echo 'warning: the image gets no public CAs, so an archive on S3 needs --archive-cacert' >&2
+RUN mkdir /certs && { test ! -s /etc/ssl/certs/ca-certificates.crt || cp /etc/ssl/certs/ca-certificates.crt /certs; }
 
 FROM $BASE
 ARG VERSION=0.16.0
@@ -25,7 +27,7 @@ LABEL org.opencontainers.image.title=Coppice \
       org.opencontainers.image.version=$VERSION \
       org.opencontainers.image.licenses=Apache-2.0
 COPY --from=unpacked /tree /usr/local
-COPY --from=certificates /etc/ssl/certs/ca-certificates.crt /etc/ssl/certs/
+COPY --from=certificates /certs/ /etc/ssl/certs/
 # A new named volume takes the owner of the directory on which it is mounted. OpenShift runs the image as an
 # arbitrary user in the group root. Secrets and data directories have their own, stricter modes.
 RUN groupadd --gid 10001 coppice \

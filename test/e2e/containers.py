@@ -67,6 +67,14 @@ def the_image_builds(host):
     host.follow(package, instead=f"{package} --bin-dir '{harness.BIN_DIR}' --out $PWD/build/packages")
 
 
+def the_image_builds_offline_on_a_base_without_cas(host):
+    bundle = "/etc/ssl/certs/ca-certificates.crt"
+    host.run(f"docker run --rm {IMAGE} test -s {bundle}")
+    host.run(f"docker run --name bare {image.BASE} rm {bundle}; docker commit bare bare; docker rm bare")
+    host.run("docker build -f deploy/container/Dockerfile --build-arg BASE=localhost/bare -t offline build/packages")
+    host.run("docker run --rm offline coppicectl version")
+
+
 def the_default_command_serves_as_an_unprivileged_user(host):
     with single(host, "--read-only -v /var/lib/coppice -p 127.0.0.1:2379:2379") as inside:
         host.run("coppicectl put colour green")
@@ -164,7 +172,8 @@ def every_example_was_run(host):
 
 
 # Each case continues from the one before.
-CASES = [the_image_builds, the_default_command_serves_as_an_unprivileged_user, variables_override_the_default_command,
+CASES = [the_image_builds, the_image_builds_offline_on_a_base_without_cas,
+         the_default_command_serves_as_an_unprivileged_user, variables_override_the_default_command,
          an_arbitrary_user_starts_with_a_mounted_secret, compose_starts_all_tiers_on_loopback,
          the_host_sees_a_healthy_cluster_and_can_sync_endpoints, containers_can_sync_endpoints, scaling_adds_learners,
          a_voter_without_a_quorum_is_unhealthy, the_archive_profile_writes_an_archive,
