@@ -18,6 +18,8 @@ RESPONSE = types.SimpleNamespace(header=types.SimpleNamespace(cluster_id=0xC1, m
 SESSION.observe(RESPONSE)
 BLOCKS = {"serializable": coppice.serializable, "leased": coppice.leased, "linearizable": coppice.linearizable,
           "bounded": lambda: coppice.bounded(1), "no session": coppice.without_session, "": coppice.record}
+# What the caller of a generator sends while that is suspended in a block. The listener's default may be linearizable.
+IN_DOUBT = dict.fromkeys(BLOCKS, "") | dict.fromkeys(("leased", "linearizable", "bounded"), "linearizable")
 
 
 def read():
@@ -141,11 +143,11 @@ class Case(unittest.IsolatedAsyncioTestCase):
 
 
 class YieldInsideABlock(Case):
-    def test_the_block_applies_to_the_generator_and_not_to_its_caller(self):
+    def test_the_block_applies_to_the_generator_and_weakens_no_read_of_its_caller(self):
         for name, block, make in self.each(GENERATORS):
             kept = make(block)
             for _ in range(2):
-                self.assertEqual((next(kept), read()), (name, ""), make)
+                self.assertEqual((next(kept), read()), (name, IN_DOUBT[name]), make)
             kept.close()
             self.assertEqual(read(), "")
             self.assert_warned_once()
@@ -154,7 +156,7 @@ class YieldInsideABlock(Case):
         for name, block, make in self.each(ASYNC_GENERATORS):
             kept = make(block)
             for _ in range(2):
-                self.assertEqual((await anext(kept), read()), (name, ""), make)
+                self.assertEqual((await anext(kept), read()), (name, IN_DOUBT[name]), make)
             await asyncio.create_task(kept.aclose())
             self.assertEqual(read(), "")
             self.assert_warned_once()
@@ -270,6 +272,15 @@ class OtherBlocks(Case):
 
         for wrapper in WRAPPERS:
             self.assertEqual([(page, read()) async for page in pages(wrapper)], [(["serializable"] * 2, "")] * 4)
+
+    def test_a_pytest_fixture_covers_its_test(self):
+        set_up = eval("lambda fixture: next(fixture)", {"__name__": "_pytest.fixtures"})
+        for name, block, make in self.each(GENERATORS):
+            fixture = make(block)
+            set_up(fixture)
+            self.assertEqual(read(), name, make)
+            fixture.close()
+            self.assertEqual(read(), "")
 
     def test_a_block_decorates_a_function(self):
         def generator():

@@ -6,7 +6,7 @@
     print(reads.served)
 
 A `with` block applies to the attached clients' reads in its thread or task, and in tasks that it creates. If a
-generator yields inside a block, the block applies only to that generator's own reads.
+generator yields inside a block, the block applies to that generator's own reads, and never weakens its caller's.
 Outside any block, the listener's default applies. etcd serves all four consistencies as linearizable, except for
 a read in serializable() that also passes serializable=True.
 """

@@ -16,6 +16,7 @@ from typing import Any
 
 _ENTER_METHODS = frozenset({"__enter__", "__aenter__"})
 _ENTER_CALLS = _ENTER_METHODS | {"enter_context", "enter_async_context"}
+_FIXTURE_RUNNERS = frozenset({"_pytest.fixtures", "pytest_asyncio.plugin"})
 
 
 def current_task() -> "asyncio.Task[Any] | None":
@@ -64,10 +65,15 @@ def _is_generator(code: CodeType) -> bool:
 
 
 def _is_wrapper(generator: FrameType) -> bool:
-    """Whether it yields to the body of a `with`, as a @contextmanager function does, also through `yield from`."""
+    """Whether it yields to the body of a `with`, as a @contextmanager function does, or to a test, as a fixture does.
+
+    It may do so through `yield from`.
+    """
     caller = generator.f_back
     if caller is None:
         return False
+    if caller.f_globals.get("__name__") in _FIXTURE_RUNNERS:
+        return True
     if caller.f_code.co_flags & inspect.CO_GENERATOR:
         return _delegates(caller.f_code, caller.f_lasti) and _is_wrapper(caller)
     return caller.f_globals is vars(contextlib) and caller.f_code.co_name in _ENTER_METHODS

@@ -1,7 +1,8 @@
 """Decides which blocks apply to a read.
 
 A block normally lives in a context variable, which tasks inherit. A block in which a generator may yield is also
-registered under that generator's frame, and applies only while the frame is on the call stack.
+registered under that generator's frame, and applies in full only while the frame is on the call stack. Otherwise it
+can only make reads stricter.
 """
 
 import contextlib
@@ -78,8 +79,8 @@ class _Entry:
         if frame and not self.warned:
             self.warned = True
             warnings.warn_explicit(
-                f"the generator {frame.f_code.co_name}() can yield inside a coppice block, which then applies only to "
-                "its own reads, not to its caller or to tasks; yield after the block, or use @contextmanager",
+                f"the generator {frame.f_code.co_name}() can yield inside a coppice block, which then cannot weaken or "
+                "record the reads of its caller or of tasks; yield after the block, or use @contextmanager",
                 RuntimeWarning, frame.f_code.co_filename, frame.f_lineno, frame.f_globals.get("__name__", "<unknown>"),
                 frame.f_globals.setdefault("__warningregistry__", {}))
 
@@ -108,7 +109,8 @@ def current_scope() -> Scope:
                 applied.add(each)
         elif entry not in running:
             entry.warn()
-            if entry.home() is not _home():  # Nothing tells whether this task was created inside the block.
+            # The caller may rely on an open block, and nothing tells whether another task was created inside it.
+            if entry.generator or entry.home() is not _home():
                 scope = scope.nest_in_doubt(entry.scope)
     for entry in running:
         scope = scope if entry in applied else scope.nest(entry.scope)
