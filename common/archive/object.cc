@@ -61,6 +61,7 @@ std::string BeginObject(const Header& header, std::size_t body_bytes) {
     PutIntField(message, 2, static_cast<std::uint64_t>(header.hash->compact_revision));
     PutMessageField(fields, 10, message);
   }
+  PutIntField(fields, 11, header.log_cost);
   std::string object;
   object.reserve(sizeof(kObjectMagic) + kVarintSizeMax + fields.size() + body_bytes + 4);
   PutLe(object, kObjectMagic);
@@ -77,6 +78,7 @@ bool DecodeHeader(std::string_view fields, Header& header) {
     if (field == 2) header.cluster_id = value;
     if (field == 5) header.sealed = static_cast<Micros>(value);
     if (field == 6) header.digest = static_cast<std::uint32_t>(value);
+    if (field == 11) header.log_cost = value;
     return true;
   };
   return ForEachField(fields, number, [&header](std::uint32_t field, std::string_view bytes) {

@@ -65,8 +65,9 @@ struct Header {
   replica::Lineage lineage{};
   std::string previous{};  // the name of the segment or part before it; empty if there is none
   // Of a segment:
-  Micros sealed = 0;         // by the learner's clock, after it applied the entries
-  std::uint32_t digest = 0;  // ExtendDigest over their events
+  Micros sealed = 0;           // by the learner's clock, after it applied the entries
+  std::uint32_t digest = 0;    // ExtendDigest over their events
+  std::uint64_t log_cost = 0;  // of the log since the last base, as the learner counts it
   // Of a base:
   std::string gap{};  // why the learner's previous chain ended
   std::string file_format{};

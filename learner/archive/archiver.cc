@@ -56,6 +56,7 @@ Status Archiver::Recover() {
   COPPICE_ASSIGN_OR_RETURN(const std::optional<archive::Header> last, shipper_.Recover());
   if (!last) return OkStatus();
   recorder_.emplace(*last);
+  schedule_.Logged(last->log_cost);
   unchecked_ = true;
   return OkStatus();
 }
@@ -155,10 +156,15 @@ void Archiver::EndChain(const std::string& why) {
   gaps_.Add();
 }
 
-void Archiver::Seal() {
+std::optional<Segment> Archiver::EndSegment() {
   std::optional<Segment> segment = recorder_ ? recorder_->Seal(Now()) : std::nullopt;
+  if (segment) segment->header.log_cost = schedule_.Logged(segment->bytes);
+  return segment;
+}
+
+void Archiver::Seal() {
+  std::optional<Segment> segment = EndSegment();
   if (!segment) return;
-  schedule_.Logged(segment->bytes);
   const Status added = shipper_.Add(*std::move(segment));
   if (!added.ok()) EndChain(std::string(MessageOf(added)));
 }
@@ -176,7 +182,7 @@ void Archiver::Finish() {
       out.events.size() <= entries.size()) {
     recorder_->Add(entries, out);
   }
-  shipper_.Finish(recorder_ && !recorder_->empty() ? recorder_->Seal(Now()) : std::nullopt);
+  shipper_.Finish(recorder_ && !recorder_->empty() ? EndSegment() : std::nullopt);
 }
 
 // --- Disk space.

@@ -48,6 +48,7 @@ class Archiver {
   void EndForeignChain();
   void EndSkippedChain();
   void EndChain(const std::string& why);
+  std::optional<Segment> EndSegment();
   void Seal();
   void CheckDisk();
   void BeginBaseOrPrune();

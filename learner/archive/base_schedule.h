@@ -23,7 +23,10 @@ class BaseSchedule {
   // The chain's newest base was taken at that time.
   void HasBase(Time taken) { based_at_ = taken; }
   bool has_base() const { return based_at_.has_value(); }
-  void Logged(std::uint64_t bytes) { log_bytes_ += std::max(bytes, kSegmentCostBytes); }
+  // Returns the total since the last base.
+  std::uint64_t Logged(std::uint64_t bytes) {
+    return log_bytes_ += std::max(bytes, kSegmentCostBytes);
+  }
 
   bool pausing(Time now) const { return now < paused_until_; }
   bool IsDue(Time now, std::uint64_t store_bytes) const {

@@ -376,10 +376,27 @@ def the_spool_goes_before_a_kept_store():
         assert "1" not in replace_cluster(b"fourth"), "without a spool to delete, the oldest kept store must go"
 
 
+def the_log_before_a_restart_counts_towards_the_next_base():
+    with archiving.in_directory() as archive, running(archive) as cluster:
+        client = cluster.client("v1")
+        for _ in range(2):
+            expect(len(archive.names("base/")), 1, "bases")
+            cluster.stop_cleanly()
+            cluster.start("l1")
+            cluster.wait_ready(["l1"])
+            for _ in range(30):  # 600 MiB
+                revision = max(client.put(b"k", bytes(1 << 20)) for _ in range(20))
+                archive.await_revision(revision)
+                client.call("Compact", revision=revision, physical=True)
+        eventually(lambda: len(archive.names("base/")) == 2)
+        expect(len(archive.stretches()), 1)
+
+
 if __name__ == "__main__":
     archiving.main([the_manual_works_with_s3, the_manual_works_with_a_directory,
                     errors_lost_replies_and_small_pages_lose_nothing, a_redirect_is_not_followed,
                     credentials_rotate_over_tls, bad_flags_and_urls_are_refused, each_stored_format_is_read,
                     history_always_shows_authors, history_says_where_the_archive_ends,
                     a_killed_export_leaves_no_scratch_directory],
-                   [seaweedfs_holds_an_archive, a_nearly_full_disk_loses_its_spool, the_spool_goes_before_a_kept_store])
+                   [seaweedfs_holds_an_archive, a_nearly_full_disk_loses_its_spool, the_spool_goes_before_a_kept_store,
+                    the_log_before_a_restart_counts_towards_the_next_base])
