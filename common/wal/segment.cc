@@ -59,11 +59,13 @@ Status PublishSegment(io::Disk& disk, const std::string& directory, const Segmen
   return COPPICE_MUTANT(kDropDirectoryFsync) ? OkStatus() : disk.SyncDirectory(directory);
 }
 
+std::uint64_t ZerosStepEnd(const Segment& segment, const WalOptions& options) {
+  return std::min(segment.size + options.zeros_step_bytes, options.segment_bytes);
+}
+
 Status WriteZerosAhead(Segment& segment, std::uint64_t needed, const WalOptions& options) {
   if (needed <= segment.size) return OkStatus();
-  const std::uint64_t step_end =
-      std::min(segment.size + options.zeros_step_bytes, options.segment_bytes);
-  const std::uint64_t target = std::max(needed, step_end);
+  const std::uint64_t target = std::max(needed, ZerosStepEnd(segment, options));
   Status status = WriteZeros(*segment.file, segment.size, target);
   if (status.ok()) segment.size = target;
   if (status.code() != StatusCode::kResourceExhausted) return status;

@@ -33,6 +33,9 @@ StatusOr<Segment> CreateSegment(io::Disk& disk, const std::string& directory,
 // Durably gives a created segment its name. The segment and its predecessor must be synced.
 Status PublishSegment(io::Disk& disk, const std::string& directory, const Segment& segment);
 
+// The size of the segment after one more step of zeros.
+std::uint64_t ZerosStepEnd(const Segment& segment, const WalOptions& options);
+
 // Makes [end, needed) of the segment zeros that are in the file, and more in one step.
 // ResourceExhausted: the disk is full, and the log is as it was.
 Status WriteZerosAhead(Segment& segment, std::uint64_t needed, const WalOptions& options);

@@ -58,6 +58,7 @@ class Wal::Impl {
   Status EraseTorn();
   Status MakeRoom(std::uint64_t size);
   Status AddSegment(Index next_index, const Segment* previous, std::uint64_t append_bytes = 0);
+  Status PrepareNextAppend();
   Status SyncLastSegment();
   void Note(std::span<const EntryPtr> entries, std::uint64_t offset);
   Status Walk(Index from, Index to, const Visit& visit) const;
@@ -75,10 +76,12 @@ class Wal::Impl {
   std::unique_ptr<io::File> lock_;
   Log log_;  // Sync does not change it, because reads go on meanwhile.
   SyncMark mark_;
-  bool unsynced_ = false;      // the last segment has changed since the last sync
-  bool unpublished_ = false;   // it still has its temporary name; implies unsynced_
-  bool roll_early_ = false;    // so that DropThrough can take the last segment
-  std::uint64_t torn_to_ = 0;  // if not 0, the last segment may have a torn write up to here
+  bool unsynced_ = false;        // the last segment has changed since the last sync
+  bool unpublished_ = false;     // it still has its temporary name; implies unsynced_
+  bool roll_early_ = false;      // so that DropThrough can take the last segment
+  std::uint64_t torn_to_ = 0;    // if not 0, the last segment may have a torn write up to here
+  std::uint64_t appended_ = 0;   // bytes since the last sync
+  std::uint64_t zeroed_to_ = 0;  // if not 0, Sync has grown the last segment to this size
   Status failed_;
   std::string buffer_;
 };
@@ -200,6 +203,7 @@ Status Wal::Impl::Append(std::span<const EntryPtr> entries,
   Note(entries, segment.end + entries_at);
   segment.last_crc = entries.empty() ? HeaderCrcOf(buffer_) : HeaderCrcOf(entries.back()->record());
   segment.end += buffer_.size();
+  appended_ += buffer_.size();
   if (buffer_.capacity() > kBufferKeptBytes) std::string().swap(buffer_);
   return OkStatus();
 }
@@ -215,6 +219,7 @@ void Wal::Impl::Note(std::span<const EntryPtr> entries, std::uint64_t offset) {
 // The log's state changes only where that succeeded, so that a full disk can be tried again.
 Status Wal::Impl::MakeRoom(std::uint64_t size) {
   Segment& last = log_.segments.back();
+  last.size = std::max(last.size, std::exchange(zeroed_to_, 0));
   if (std::exchange(roll_early_, false) && !unsynced_) {
     Status rolled = AddSegment(log_.last_index + 1, &last, size);
     if (rolled.ok()) return rolled;
@@ -245,7 +250,7 @@ Status Wal::Impl::AddSegment(Index next_index, const Segment* previous,
   if (!log_.segments.empty()) log_.segments.back().file.reset();
   log_.segments.push_back(std::move(segment));
   unsynced_ = unpublished_ = true;
-  torn_to_ = 0;
+  torn_to_ = zeroed_to_ = 0;
   return OkStatus();
 }
 
@@ -308,9 +313,23 @@ Status Wal::Impl::SyncLastSegment() {
   return mark_.Record(last);
 }
 
+// Zeros cost more to write than the records that replace them, so the syncing thread writes the
+// next step of them if a larger append than the last would need it.
+Status Wal::Impl::PrepareNextAppend() {
+  const Segment& last = log_.segments.back();
+  const std::uint64_t needed = last.end + 2 * std::exchange(appended_, 0);
+  const std::uint64_t step_end = ZerosStepEnd(last, options_);
+  if (needed <= last.size || step_end <= last.size) return OkStatus();
+  Status status = WriteZeros(*last.file, last.size, step_end);
+  if (status.ok()) zeroed_to_ = step_end;
+  // Append deals with a full disk.
+  return status.code() == StatusCode::kResourceExhausted ? OkStatus() : status;
+}
+
 Status Wal::Impl::Sync() {
   if (!failed_.ok()) return failed_;
-  Status status = SyncLastSegment();
+  Status status = PrepareNextAppend();
+  if (status.ok()) status = SyncLastSegment();
   if (status.ok()) return status;
   // Whatever the cause, what was written is in doubt from now on.
   return Fail(MakeStatus(StatusCode::kInternal, MessageOf(status)));

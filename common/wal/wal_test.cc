@@ -125,6 +125,22 @@ TEST(Wal, AppendNeverSyncsAndANewSegmentCostsOneDirectorySync) {
   EXPECT_GE(SegmentCount(disk), 6U);
 }
 
+TEST(Wal, SyncWritesTheZerosThatSteadyAppendsNeed) {
+  MemoryDisk disk;
+  TestLog log;
+  log.options.segment_bytes = 1U << 20;
+  ASSERT_TRUE(log.Open(disk).ok());
+  for (std::uint64_t i = 1; i <= 50; ++i) {
+    const std::uint64_t before = disk.Count(Operation::kWrite);
+    ASSERT_TRUE(log.Append(1, i, 1, 300).ok());
+    ASSERT_EQ(disk.Count(Operation::kWrite), before + 1);
+    ASSERT_EQ(log.wal->bytes(), disk.Image()["/wal/" + SegmentFileName(1, Index(1))].size());
+    ASSERT_TRUE(log.wal->Sync().ok());
+  }
+  ASSERT_TRUE(log.Open(disk).ok());
+  EXPECT_EQ(log.replayed.size(), 50U);
+}
+
 TEST(Wal, AnOverwriteReachesBackAcrossSegments) {
   MemoryDisk disk;
   TestLog log;
