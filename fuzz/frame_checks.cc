@@ -76,6 +76,7 @@ void CheckEnvelope(std::string_view payload) {
   COPPICE_CHECK(again.consistency == envelope.consistency && again.hops == envelope.hops);
   COPPICE_CHECK(again.deadline_left == envelope.deadline_left && again.token == envelope.token);
   COPPICE_CHECK(again.port == envelope.port && again.epoch == envelope.epoch);
+  COPPICE_CHECK(again.pacing == envelope.pacing);
 }
 
 }  // namespace

@@ -72,7 +72,10 @@ void LogTail::Step(Time now, Input input, Output& output) {
   for (const ReadGate::SendRound& round : input.rounds) {
     // A relaxed round waits for the leader's next heartbeat, which would delay readiness.
     const bool relaxed = round.relaxed && heard_at_ != 0;
-    const replica::ReadRound request{round.id, relaxed, Term(), std::string(round.traces)};
+    const replica::ReadRound request{.id = round.id,
+                                     .relaxed = relaxed,
+                                     .traces = std::string(round.traces),
+                                     .paused = round.paused};
     Send(current_, io::FrameType::kReadRound, replica::EncodeReadRound(request));
     sent_rounds_.push_back({round.id, sink_.last_index()});
     if (sent_rounds_.size() > kSentRoundsMax) sent_rounds_.pop_front();

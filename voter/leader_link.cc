@@ -65,6 +65,7 @@ void LeaderLink::Send(io::FrameType type, std::string_view payload) {
 
 void LeaderLink::SendRound(const ReadGate::SendRound& round, Term term, Index applied) {
   replica::ReadRound request{round.id, round.relaxed, term, std::string(round.traces)};
+  request.paused = round.paused;
   // In every round it would cost each read an allocation.
   if (const Time now = turns_.loop().now(); now >= report_at_) {
     request.applied = applied;

@@ -123,6 +123,7 @@ struct Request {
   bool rules_confirmed = false;
   // A proxy's own: a backend has `own` already, so the read is not expected to wait.
   bool own_reached = false;
+  ReadPacing pacing{};
   io::Origin origin;
   io::Origin first_origin{};  // of a forwarded write, at the first node; port 0: unknown
   trace::SpanRef span;        // null unless the request is traced

@@ -37,4 +37,11 @@ struct Consistency {
   bool operator==(const Consistency&) const = default;
 };
 
+// What a proxy tells a backend about a linearizable read, so that it can share a round (ADR 0065).
+struct ReadPacing {
+  std::uint16_t paused = 0;  // microseconds for which the proxy has held it
+  bool leader_busy = false;
+  bool operator==(const ReadPacing&) const = default;
+};
+
 }  // namespace coppice

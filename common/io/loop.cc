@@ -25,6 +25,7 @@ constexpr Micros kLongTurn = 5 * kMillisecond;
 constexpr Micros kPollInterval = 2 * kMillisecond;
 constexpr Micros kTimerGrid = 10 * kMillisecond;
 constexpr Micros kGriddedFrom = 20 * kMillisecond;
+constexpr Micros kWallOffsetLifetime = 60 * kSecond;
 
 thread_local Loop* t_current_loop = nullptr;
 
@@ -56,6 +57,7 @@ Loop::Loop(std::string name) : name_(std::move(name)), timers_(std::make_unique<
     if (failpoint::Armed()) failpoint::Pass("loop." + name_);
   });
   wake_time_ = Refresh();
+  wall_offset();  // before an emulated machine slows its monotonic clock (ADR 0056)
 }
 
 Loop::Loop(std::string name, const Clock& clock)
@@ -74,6 +76,15 @@ Loop::~Loop() {
 
 Time Loop::Refresh() {
   return now_ = ReadClock();
+}
+
+Micros Loop::wall_offset() {
+  if (now_ >= wall_offset_expires_) {
+    const Clock& clock = driver_ == nullptr ? clock_ : *driver_;
+    wall_offset_ = clock.UnixMicros() - clock.Now();
+    wall_offset_expires_ = now_ + kWallOffsetLifetime;
+  }
+  return wall_offset_;
 }
 
 bool Loop::OnThisThread() const {

@@ -83,6 +83,8 @@ class Loop {
   // Taken after polling, or now if asked for outside a turn's end.
   Time now() const { return now_; }
   Time Refresh();  // reads the clock
+  // The wall clock minus now(). It changes only when that clock is set, and may then lag a minute.
+  Micros wall_offset();
   // How long the loop has waited for something to do since it was made, by the wall clock: a thread
   // that the machine keeps from running in the middle of a turn does not wait.
   Micros idle_time() const { return idle_time_; }
@@ -128,6 +130,8 @@ class Loop {
   Time now_ = 0;
   Time blocked_at_ = kNever;  // kNever: it has not waited since the last turn
   Micros idle_time_ = 0;
+  Micros wall_offset_ = 0;
+  Time wall_offset_expires_ = 0;
   Time polled_at_ = 0;  // the start of the last turn that collected events
   bool polls_ = true;   // whether the next one does
   std::vector<Task> own_posted_;

@@ -192,6 +192,7 @@ COPPICE_FLATTEN void Backend::Send(const api::Request& request,
     envelope.consistency.mode = WithoutLease(request.consistency.mode);
   }
   envelope.hops = request.hops;
+  envelope.pacing = request.pacing;
   envelope.client = TagOf(request.origin);
   if (!request.counts_as_read) SetClientAddress(request, envelope);
   if (request.span) {

@@ -525,6 +525,7 @@ api::Request RequestServer::RequestOf(const Peer& peer, const io::Frame& frame,
   const bool bounded = envelope.deadline_left > 0 && envelope.deadline_left < kNever - now;
   request.deadline = bounded ? now + envelope.deadline_left : kNever;
   request.hops = static_cast<std::uint8_t>(envelope.hops + 1);
+  request.pacing = envelope.pacing;
   request.origin = {envelope.client, peer.connection->peer().node_id, 0};
   request.first_origin = {envelope.address_high, envelope.address_low, envelope.port};
   return request;

@@ -186,6 +186,7 @@ std::string EncodeReadRound(const ReadRound& m) {
   PutIntField(out, 3, m.term.value());
   PutBytesField(out, 4, m.traces);
   if (m.applied != Index(0)) PutIntField(out, 5, m.applied.value());
+  if (m.paused != 0) PutIntField(out, 6, static_cast<std::uint64_t>(m.paused));
   return out;
 }
 
@@ -196,6 +197,7 @@ bool DecodeReadRound(std::string_view bytes, ReadRound& out) {
     if (field == 2) out.relaxed = value != 0;
     if (field == 3) out.term = Term(value);
     if (field == 5) out.applied = Index(value);
+    if (field == 6) out.paused = static_cast<Micros>(std::min<std::uint64_t>(value, kSecond));
     return true;
   };
   return ForEachField(bytes, number, [&](std::uint32_t field, std::string_view value) {

@@ -68,6 +68,7 @@ struct ReadRound {  // kReadRound
   Term term{};           // of a voter that asks, when it sent this; else 0
   std::string traces{};  // contexts of the traced reads that wait for it (trace::EncodeContexts)
   Index applied{};       // by a voter that asks; 0 in most rounds, and before 0.16
+  Micros paused = 0;     // as in ReadGate::SendRound; 0 before 0.16
 };
 struct ReadRoundReply {  // kReadRoundReply
   std::uint64_t id = 0;

@@ -98,6 +98,8 @@ TEST(ReplicaWire, RoundsStatesAndRenewalsRoundTrip) {
   EXPECT_EQ(ask.traces, "contexts");
   ASSERT_TRUE(DecodeReadRound(EncodeReadRound({.id = 1, .applied = Index(7)}), ask));
   EXPECT_EQ(ask.applied, Index(7));
+  ASSERT_TRUE(DecodeReadRound(EncodeReadRound({.id = 1, .paused = 1234}), ask));
+  EXPECT_EQ(ask.paused, 1234);
   ReadRoundReply reply;
   ASSERT_TRUE(DecodeReadRoundReply(EncodeReadRoundReply({5, true, Index(6), false, 2}), reply));
   EXPECT_EQ(reply.unapplied, 2U);

@@ -27,6 +27,10 @@ bool ReadsKeys(const api::Request& request) {
   return request.method == api::Method::kRange || request.method == api::Method::kTxn;
 }
 
+bool IsPacedRead(const api::Request& request) {
+  return ReadsKeys(request) && request.consistency.mode == ReadMode::kLinearizable;
+}
+
 Revision AwaitedBy(const api::Request& request) {
   return request.own_reached ? -1 : request.own.revision;
 }
@@ -44,7 +48,7 @@ void ShareSpan(const trace::SpanRef& joining, trace::SpanRef& of_group) {
 }  // namespace
 
 Coalescer::Coalescer(const Options& options) : options_(options), table_(kFirstTableSize, kNone) {
-  paced_keep_alives_.pacer.SetLatency(replica::Pacer::kPauseMax);
+  paced_keep_alives_.pacer.SetLatency(replica::kReadPauseMax);
 }
 
 Coalescer::~Coalescer() {
@@ -88,8 +92,7 @@ COPPICE_FLATTEN GroupId Coalescer::Add(Time now, const api::Request& request,
     AddWaiter(now, found, request, std::move(replier));
     return {found, group.generation};
   }
-  const bool paced = ReadsKeys(request) && request.consistency.mode == ReadMode::kLinearizable;
-  const std::uint32_t slot = NewGroup(now, request, paced ? &paced_reads_ : nullptr);
+  const std::uint32_t slot = NewGroup(now, request, IsPacedRead(request) ? &paced_reads_ : nullptr);
   Group& group = *groups_[slot];
   group.hash = hash;
   if (found != kNone) {
@@ -118,9 +121,14 @@ void Coalescer::Take(Time now, std::size_t outstanding, std::vector<GroupId>& ou
       gathering_[kept++] = slot;
       continue;
     }
+    if (IsPacedRead(group.request)) {
+      const Micros paused = group.began <= taken_at_ ? replica::PausedFor(group.began, now) : 0;
+      group.request.pacing = {static_cast<std::uint16_t>(paused), leader_busy_};
+    }
     group.state = Group::State::kWritten;
     out.push_back({slot, group.generation});
   }
+  taken_at_ = now;
   gathering_.resize(kept);
 }
 

@@ -113,6 +113,7 @@ class Coalescer {
 
   // Whether some reads are unwritten.
   bool gathering() const { return !gathering_.empty() || !paced_reads_.slots.empty(); }
+  void SetLeaderBusy(bool busy) { leader_busy_ = busy; }  // for ReadPacing
   replica::Pacer& pacer() { return paced_reads_.pacer; }
   std::size_t groups() const { return groups_.size() - free_groups_.size(); }
   std::size_t requests() const { return waiters_.size() - free_waiters_.size(); }
@@ -185,6 +186,8 @@ class Coalescer {
   std::vector<std::uint32_t> free_waiters_;
   DueQueue due_;              // the deadlines that are not left to the edge
   std::uint32_t looked_ = 0;  // DropUnawaited goes on at this waiter
+  Time taken_at_ = 0;         // the previous Take: a group that began before it has been held
+  bool leader_busy_ = false;
   Paced paced_reads_;
   Paced paced_keep_alives_;
   std::vector<std::uint32_t> gathering_;

@@ -407,7 +407,9 @@ TEST_F(CoalescerTest, OnlyLinearizableReadsWaitForThePacer) {
   EXPECT_EQ(Add(read), waiting);
   EXPECT_EQ(coalescer.NextDeadline(), now + 2 * kMillisecond);
   now += 2 * kMillisecond;
+  coalescer.SetLeaderBusy(true);
   EXPECT_EQ(Take(0), std::vector{waiting});
+  EXPECT_EQ(coalescer.Find(waiting)->pacing, (ReadPacing{2000, true}));
   EXPECT_EQ(coalescer.NextDeadline(), kNever);
 }
 
@@ -425,8 +427,8 @@ TEST_F(CoalescerTest, KeepAlivesOfManyConnectionsLeaveTogether) {
   const std::vector<GroupId> waiting = {Add(renewal, false), Add(renewal, false)};
   const GroupId read = Add(Range("key"));
   EXPECT_EQ(Take(0), std::vector{read});
-  EXPECT_EQ(coalescer.NextDeadline(), now + replica::Pacer::kPauseMax);
-  now += replica::Pacer::kPauseMax;
+  EXPECT_EQ(coalescer.NextDeadline(), now + replica::kReadPauseMax);
+  now += replica::kReadPauseMax;
   EXPECT_EQ(Take(0), waiting);
 }
 

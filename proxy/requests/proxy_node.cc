@@ -162,6 +162,8 @@ void ProxyNode::OnTurn(Time now) {
   });
   to_send_.clear();
   coalescer_.pacer().SetLatency(hedger_.UsualLatency(ReadMode::kLinearizable));
+  coalescer_.pacer().SetWallOffset(turns_.loop().wall_offset());
+  coalescer_.SetLeaderBusy(pool_.table().leader_busy());
   coalescer_.Take(now, outstanding, to_send_);
   for (const GroupId id : to_send_) Route(id, now);
   HedgeLate(now);

@@ -159,6 +159,7 @@ class BackendTable {
   std::optional<BackendId> Find(NodeId node) const;  // unless it is absent or silent
   // The usable voter that reports itself as the leader of the highest term.
   std::optional<BackendId> leader() const { return leader_; }
+  bool leader_busy() const { return leader_ && rows_[*leader_]->busy(); }
 
  private:
   const Micros silence_max_;

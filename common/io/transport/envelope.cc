@@ -38,8 +38,11 @@ enum Flag : std::uint8_t {
 };
 constexpr std::size_t kFixedSize = 4;
 constexpr std::size_t kAddressSize = 18;
-// Of an envelope without its strings: up to four varints, six fixed numbers and an address.
-constexpr std::size_t kNumbersSizeMax = 2 + kFixedSize + 4 * kVarintSizeMax + 6 * 8 + kAddressSize;
+constexpr std::size_t kPacingSize = 3;
+// Of an envelope without its strings: up to four varints, six fixed numbers, an address and the
+// pacing.
+constexpr std::size_t kNumbersSizeMax =
+    2 + kFixedSize + 4 * kVarintSizeMax + 6 * 8 + kAddressSize + kPacingSize;
 constexpr std::uint64_t kNumberMax = INT64_MAX;  // of what is signed here
 
 template <typename Int>
@@ -113,13 +116,17 @@ void PutEnvelope(std::string& out, const Envelope& envelope) {
     PutShort(out, envelope.token);
   }
   if ((flags & kHasClient) != 0) p = WriteLe(p, envelope.client);
+  const bool has_pacing = envelope.pacing != ReadPacing();
   // A reader takes whatever follows for the epoch.
   if (envelope.authenticated_by == AuthenticatedBy::kToken &&
-      (envelope.epoch != 0 || envelope.port != 0)) {
+      (envelope.epoch != 0 || envelope.port != 0 || has_pacing)) {
     p = WriteVarint(p, envelope.epoch);
   }
   if (envelope.port != 0) {
     p = WriteLe(WriteLe(WriteLe(p, envelope.address_high), envelope.address_low), envelope.port);
+  }
+  if (has_pacing) {
+    p = WriteLe<std::uint8_t>(WriteLe(p, envelope.pacing.paused), envelope.pacing.leader_busy);
   }
   out.append(numbers, static_cast<std::size_t>(p - numbers));
   SetLe(out.data() + start, static_cast<std::uint16_t>(out.size() - start - 2));
@@ -162,6 +169,12 @@ bool ReadEnvelope(std::string_view& data, Envelope& envelope) {
     reader.Fixed(envelope.address_high);
     reader.Fixed(envelope.address_low);
     reader.Fixed(envelope.port);
+  }
+  if (reader.left() >= kPacingSize) {
+    std::uint8_t leader_busy = 0;
+    reader.Fixed(envelope.pacing.paused);
+    reader.Fixed(leader_busy);
+    envelope.pacing.leader_busy = leader_busy != 0;
   }
   data.remove_prefix(2 + size);
   return true;  // what a newer sender put behind the known fields is skipped

@@ -38,6 +38,7 @@ struct Envelope {
   std::uint64_t address_high = 0;
   std::uint64_t address_low = 0;
   std::uint16_t port = 0;
+  ReadPacing pacing;
 };
 
 void PutEnvelope(std::string& out, const Envelope& envelope);

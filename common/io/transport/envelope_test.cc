@@ -28,6 +28,7 @@ Envelope Full() {
   envelope.address_high = 4;
   envelope.address_low = 5;
   envelope.port = 6;
+  envelope.pacing = {4999, true};
   return envelope;
 }
 
@@ -47,10 +48,14 @@ void ExpectEqual(const Envelope& a, const Envelope& b) {
   EXPECT_EQ(a.address_high, b.address_high);
   EXPECT_EQ(a.address_low, b.address_low);
   EXPECT_EQ(a.port, b.port);
+  EXPECT_EQ(a.pacing, b.pacing);
 }
 
 TEST(Envelope, RoundTripsAndLeavesTheRequest) {
-  for (const Envelope& envelope : {Full(), Envelope()}) {
+  Envelope paced;  // without the epoch and the address that may precede it
+  paced.authenticated_by = AuthenticatedBy::kToken;
+  paced.pacing.paused = 7;
+  for (const Envelope& envelope : {Full(), paced, Envelope()}) {
     std::string bytes;
     PutEnvelope(bytes, envelope);
     bytes += "request";

@@ -98,9 +98,9 @@ void ReplicaCore::OnCore(int loop, F&& act) {
   turns_.loop().Post(std::forward<F>(act));
 }
 
-void ReplicaCore::ReadsWait(int loop, int slot) {
-  OnCore(loop, [this, loop, slot] {
-    to_gate_.emplace_back(ReadGate::LocalWaiting{loop, slot});
+void ReplicaCore::ReadsWait(int loop, int slot, Micros paused) {
+  OnCore(loop, [this, loop, slot, paused] {
+    to_gate_.emplace_back(ReadGate::LocalWaiting{loop, slot, paused});
     if (audience_.ReadsQueued(loop)) TellView(loop, {});
     turns_.Now();
   });

@@ -80,8 +80,8 @@ bool TailServer::Handle(io::Connection& connection, const io::Frame& frame) {
         tracing_->rounds.AddChild(id, request.id, request.traces);
       }
       arrived_.applied = std::max(arrived_.applied, request.applied);
-      arrived_.rounds.emplace_back(ReadGate::ChildRound{id, request.id, request.relaxed,
-                                                        WitnessOf(connection.peer(), request)});
+      arrived_.rounds.emplace_back(ReadGate::ChildRound{
+          id, request.id, request.relaxed, WitnessOf(connection.peer(), request), request.paused});
       turns_.Now();
       return true;
     }

@@ -22,6 +22,7 @@ struct Reads::Pending : replica::ReadNode, Recycled<Pending> {
   Time admitted = 0;
   std::int64_t keys = 0;  // that it scans; 0 for a single key
   bool paced = false;     // the pacer counts it
+  ReadPacing pacing;
   trace::SpanRef span;
   // What the request asked for, while the read waits for its connection's own revision instead.
   struct Bounds {

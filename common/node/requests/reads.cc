@@ -24,6 +24,9 @@ constexpr std::int64_t kStepsPerLook = 800;  // at the clock: about 50 us
 constexpr std::int64_t kOneKeySteps = 100;   // to find it, and for a value of up to some 80 KiB
 constexpr std::int64_t kStepsOfRow = 40;     // of a value that may not be in memory
 
+// Proxies learn of the leader's load at different times, and pacing itself lowers it.
+constexpr Micros kSpareLeaderFor = 2 * kSecond;
+
 // A session of the attached etcd is refused too: a client that ignores the headers of other
 // clusters would miss its own writes here. Clients parse the advice for that case, so its wording
 // is fixed.
@@ -104,6 +107,7 @@ Reads::PendingPtr Reads::MakePending(const api::Request& request, ReadBody&& bod
   read->replier = std::move(replier);
   read->principal = request.principal;
   read->method = request.method;
+  read->pacing = request.pacing;
   read->activity = api::ActivityOf(request);
   if (request.span) read->span = request.span;
   return read;
@@ -196,13 +200,19 @@ bool Reads::HoldsLeasesFor(Time now, const Pending& read) {
   return admission.held;
 }
 
-// A proxy has paced the reads that it forwards. They have no port.
+// Forwarded reads have no port. Their proxies have paced them, so they count as one connection, and
+// wait here only to spare a busy leader rounds.
 void Reads::Pace(Time now, Pending& read) {
   const io::Origin& client = read.activity.origin;
-  read.paced = client.port != 0 && read.consistency.mode == ReadMode::kLinearizable &&
+  const bool forwarded = client.port == 0;
+  if (read.pacing.leader_busy) spare_leader_until_ = now + kSpareLeaderFor;
+  const bool spares_leader = now < spare_leader_until_ && !facts_->is_leader;
+  read.paced = read.consistency.mode == ReadMode::kLinearizable &&
                !std::holds_alternative<Question>(read.body);
-  if (read.paced) pacer_.Arrived(now, client.high ^ client.low ^ client.port);
-  urgent_ = urgent_ || !read.paced;
+  if (read.paced) pacer_.Arrived(now, forwarded ? 0 : client.high ^ client.low ^ client.port);
+  pacer_.PacePipelines(spares_leader);
+  urgent_ = urgent_ || !read.paced || (forwarded && !spares_leader);
+  paused_since_ = std::min(paused_since_, now - read.pacing.paused);
 }
 
 Time Reads::NextDeadline() const {
@@ -210,14 +220,20 @@ Time Reads::NextDeadline() const {
 }
 
 void Reads::AskForRound(Time now) {
-  const bool held = queue_.waiting() && !urgent_ && now < pacer_.Due();
-  paced_until_ = held ? pacer_.Due() : kNever;
+  if (!queue_.waiting()) paused_since_ = kNever;
+  const Time due = queue_.waiting() && !urgent_
+                       ? std::min(pacer_.Due(), replica::PausesEndAt(paused_since_))
+                       : 0;
+  const bool held = now < due;
+  paced_until_ = held ? due : kNever;
   const int slot = held ? -1 : queue_.Close(now);
   if (slot < 0) return;
   pacer_.Sent(now);
+  pacer_.SetWallOffset(io_loop_.wall_offset());
   urgent_ = false;
   if (std::exchange(traced_waits_, false)) TraceRound(slot);
-  core_.ReadsWait(options_.loop, slot);
+  core_.ReadsWait(options_.loop, slot,
+                  replica::PausedFor(std::exchange(paused_since_, kNever), now));
 }
 
 void Reads::TraceRound(int slot) {
@@ -232,7 +248,7 @@ void Reads::TraceRound(int slot) {
 void Reads::ServeAsked(Time now, int slot) {
   const Micros round = std::max<Micros>(now - queue_.closed_at(slot), 1);
   shortest_round_ = shortest_round_ == 0 ? round : std::min(shortest_round_, round);
-  usual_round_ += (std::min(round, replica::Pacer::kPauseMax) - usual_round_) / 8;
+  usual_round_ += (std::min(round, replica::kReadPauseMax) - usual_round_) / 8;
   pacer_.SetLatency(usual_round_);
   const mvcc::ReadView& view = store_.View(options_.loop);
   queue_.ForEachAsked(

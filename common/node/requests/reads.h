@@ -47,7 +47,7 @@ using ReadBody = std::variant<mvcc::RangeOp, mvcc::TxnOp, Question, Survey>;
 // after the leader has said how far it must be (a read round: replica/read_queue.h). They are
 // admitted at the end of the turn in which they arrived, by a clock that is read after their bytes.
 // A leased read is served at once if the ReadLeaseBoard covers it, and otherwise as linearizable.
-// The linearizable reads of clients that are connected here wait for the replica::Pacer.
+// Linearizable reads of keys wait for the replica::Pacer.
 // A weak read first waits a short time for the revision that its connection has written.
 //
 // No read holds up the loop (docs/internals/adr/0016-long-reads.md): a turn serves reads for 1 ms,
@@ -139,9 +139,11 @@ class Reads {
   replica::ReadQueue queue_;
   Micros shortest_round_ = 0;
   replica::Pacer pacer_;
-  Micros usual_round_ = 0;     // a moving average
-  bool urgent_ = false;        // a waiting read is not paced
-  Time paced_until_ = kNever;  // kNever: the pacer holds nothing back
+  Time spare_leader_until_ = 0;
+  Time paused_since_ = kNever;  // of the reads that wait, for replica::PausedFor
+  Micros usual_round_ = 0;      // a moving average
+  bool urgent_ = false;         // a waiting read is not paced
+  Time paced_until_ = kNever;   // kNever: the pacer holds nothing back
   std::vector<PendingPtr> arrived_;
   std::vector<PendingPtr> admitting_;   // of which OnTurn admits one after the other
   std::deque<PendingPtr> ready_;        // admitted, for a later turn

@@ -39,6 +39,7 @@ class ReadsTest : public testing::Test {
     request.method = api::Method::kRange;
     request.consistency.mode = mode;
     request.own = own;
+    request.pacing = pacing;
     Client& client = clients.emplace_back();
     const Revision revision = op.revision;
     reads->Add(request, revision, std::move(op), std::make_unique<TestReplier>(client));
@@ -49,6 +50,27 @@ class ReadsTest : public testing::Test {
     loop.DriveWake();
     loop.DriveTurn([this] { reads->OnTurn(loop.now()); });
     h.store().Quiesce(0, true);
+  }
+  // Proxies send so many reads at once, in enough windows for the pacer. The last round is at a
+  // tick.
+  void ForwardBursts(int size) {
+    for (std::size_t window = 0; window <= replica::Pacer::kBurstWindows; ++window) {
+      clock.now += replica::Pacer::kWindow - clock.now % replica::kReadPauseMax +
+                   replica::kReadPauseMax - 10;
+      for (int i = 0; i < size; ++i) Ask(Get("k7"), ReadMode::kLinearizable);
+      Turn();
+      reads->ServeAsked(clock.now, 0);
+    }
+  }
+  // Returns how long one more forwarded read waits for its round.
+  Micros PauseOfRead() {
+    const int before = core.rounds;
+    Ask(Get("k7"), ReadMode::kLinearizable);
+    Turn();
+    const Time arrived = clock.now;
+    while (core.rounds == before) Turn();
+    reads->ServeAsked(clock.now, 0);
+    return clock.now - arrived;
   }
   std::string Whole(const mvcc::RangeOp& op) { return h.Range(op).kvs; }
   // Takes all that comes, with what is to be done beside the loop.
@@ -67,6 +89,7 @@ class ReadsTest : public testing::Test {
   mvcc::testing::Harness h{std::make_unique<mvcc::testing::MemoryPlace>()};
   NoCore core;
   OwnRevision own;
+  ReadPacing pacing;
   Reads::Options options;
   std::deque<Client> clients;
   std::unique_ptr<Reads> reads;
@@ -103,6 +126,27 @@ TEST_F(ReadsTest, OnlyAbandonedReadsAreDroppedBeforeTheirRound) {
   reads->ServeAsked(clock.now, 0);
   EXPECT_NE(asked.body.find("k7"), std::string::npos);
   EXPECT_TRUE(reads->idle());
+}
+
+TEST_F(ReadsTest, ForwardedReadsWaitOnlyForABusyLeaderAndWithinThePauseThatIsLeft) {
+  Make();
+  ForwardBursts(100);
+  EXPECT_EQ(PauseOfRead(), 0);
+  pacing.leader_busy = true;
+  EXPECT_EQ(PauseOfRead(), replica::kReadPauseMax - 20);
+  pacing = {.paused = 4000};  // from a proxy that has not heard of the load yet
+  EXPECT_EQ(PauseOfRead(), 1000);
+  EXPECT_EQ(core.paused, replica::kReadPauseMax);
+  for (int i = 0; i < 5; ++i) ForwardBursts(100);
+  EXPECT_EQ(PauseOfRead(), 0);
+  EXPECT_EQ(core.paused, 4000);
+}
+
+TEST_F(ReadsTest, AFewForwardedReadsDoNotWaitEvenForABusyLeader) {
+  Make();
+  pacing.leader_busy = true;
+  ForwardBursts(10);
+  EXPECT_EQ(PauseOfRead(), 0);
 }
 
 TEST_F(ReadsTest, AWeakReadWaitsForItsConnectionsRevision) {

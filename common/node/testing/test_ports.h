@@ -17,7 +17,10 @@ namespace coppice::node {
 // A core that does nothing, for tests of what is asked of it.
 struct NoCore final : CorePort {
   explicit NoCore(std::shared_ptr<EventFeed> its_feed = nullptr) : feed(std::move(its_feed)) {}
-  void ReadsWait(int /*loop*/, int /*slot*/) override { ++rounds; }
+  void ReadsWait(int /*loop*/, int /*slot*/, Micros its_paused) override {
+    ++rounds;
+    paused = its_paused;
+  }
   void ReadLeaseWanted() override { ++leases_wanted; }
   void Propose(int /*loop*/, std::vector<WriteIntent> intents) override {
     for (WriteIntent& intent : intents) proposed.push_back(std::move(intent));
@@ -36,6 +39,7 @@ struct NoCore final : CorePort {
   std::shared_ptr<EventFeed> feed;
   bool wanted = false;
   int awaited = 0;
+  Micros paused = 0;  // of the last round
   int rounds = 0;
   int leases_wanted = 0;
   std::vector<WriteIntent> proposed;

@@ -2,6 +2,7 @@
 
 #include <gtest/gtest.h>
 
+#include <algorithm>
 #include <cstdint>
 
 namespace coppice::replica {
@@ -22,6 +23,18 @@ class PacerTest : public testing::Test {
     now += Pacer::kWindow;
     Arrive(1);
     pacer.Sent(now);
+  }
+  // A window in which `connections` send `bursts` bursts of `size` reads. Returns the next pause.
+  Micros PauseAfterWindow(int connections, int bursts, int size) {
+    for (int read = 0; read < bursts * size; ++read) {
+      pacer.Arrived(now, static_cast<std::uint64_t>(read % connections));
+      for (int i = 0; read % size == size - 1 && i < size; ++i) pacer.Ended();
+    }
+    now += Pacer::kWindow;
+    pacer.Sent(now);
+    Arrive(1);
+    pacer.Ended();
+    return std::max<Micros>(pacer.Due() - now, 0);
   }
   bool Waits() const { return pacer.Due() > now; }
 
@@ -48,7 +61,7 @@ TEST_F(PacerTest, ThePauseIsBounded) {
   Activate(100);
   pacer.SetLatency(kSecond);
   Arrive(3);
-  EXPECT_EQ(pacer.Due(), now + Pacer::kPauseMax);
+  EXPECT_EQ(pacer.Due(), now + kReadPauseMax);
 }
 
 TEST_F(PacerTest, AReadAfterAQuietPauseLeavesAtOnce) {
@@ -86,20 +99,46 @@ TEST_F(PacerTest, AnsweredReadsDoNotCountAsMoreClients) {
   EXPECT_FALSE(Waits());
 }
 
-TEST_F(PacerTest, OnlyRepeatedBurstsLengthenThePause) {
-  const auto pause_after_window = [this](int reads_per_connection) {
-    for (int i = 0; i < reads_per_connection; ++i) Arrive(20);
-    for (int i = 0; i < 20 * reads_per_connection; ++i) pacer.Ended();
-    now += Pacer::kWindow;
-    pacer.Sent(now);
-    Arrive(1);
-    pacer.Ended();
-    return pacer.Due() - now;
-  };
-  for (std::size_t i = 1; i < Pacer::kBurstWindows; ++i)
-    EXPECT_EQ(pause_after_window(3), 2 * kMillisecond);
-  EXPECT_EQ(pause_after_window(3), Pacer::kPauseMax);
-  EXPECT_EQ(pause_after_window(1), 2 * kMillisecond);
+TEST_F(PacerTest, OnlyRepeatedBurstsLengthenThePauseAndOneCalmWindowDoesNotEndIt) {
+  for (std::size_t i = 1; i < Pacer::kBurstWindows; ++i) {
+    EXPECT_EQ(PauseAfterWindow(20, 1, 60), 2 * kMillisecond);
+  }
+  EXPECT_EQ(PauseAfterWindow(20, 1, 60), kReadPauseMax);
+  for (std::size_t i = Pacer::kBurstWindows; i < Pacer::kWindowsKept; ++i) {
+    EXPECT_EQ(PauseAfterWindow(20, 6, 10), kReadPauseMax);
+  }
+  EXPECT_EQ(PauseAfterWindow(20, 6, 10), 2 * kMillisecond);
+}
+
+TEST_F(PacerTest, ABurstIsMeasuredAgainstTheRate) {
+  for (int i = 0; i < 10; ++i) EXPECT_EQ(PauseAfterWindow(100, 20, 40), 2 * kMillisecond);
+  for (int i = 0; i < 10; ++i) EXPECT_EQ(PauseAfterWindow(100, 5, 20), 2 * kMillisecond);
+  for (std::size_t i = 1; i < Pacer::kBurstWindows; ++i) PauseAfterWindow(100, 5, 40);
+  EXPECT_EQ(PauseAfterWindow(100, 5, 40), kReadPauseMax);
+}
+
+TEST_F(PacerTest, OnlyDeepPipelinesWaitAndOnlyOnRequest) {
+  pacer.PacePipelines(true);
+  for (int i = 0; i < 10; ++i) EXPECT_EQ(PauseAfterWindow(2, 100, 32), 0);
+  pacer.PacePipelines(false);
+  for (int i = 0; i < 10; ++i) EXPECT_EQ(PauseAfterWindow(2, 10, 300), 0);
+  pacer.PacePipelines(true);
+  EXPECT_EQ(pacer.Due(), now + kReadPauseMax);
+}
+
+TEST_F(PacerTest, TheLongestPauseEndsAtATickOfTheWallClock) {
+  Activate(100);
+  pacer.SetLatency(kSecond);
+  for (const Micros offset : {Micros{0}, Micros{1}, 1'800'000'000 * kSecond + 4999}) {
+    pacer.SetWallOffset(offset);
+    for (const Micros late : {0, 1, 2500, 4999}) {
+      pacer.Sent(now + late);
+      const Time due = pacer.Due();
+      EXPECT_EQ((due + offset) % kReadPauseMax, 0);
+      EXPECT_GT(due, now + late);
+      EXPECT_LE(due, now + late + kReadPauseMax);
+    }
+  }
 }
 
 TEST_F(PacerTest, ConnectionsThatStopReadingAreForgotten) {

@@ -54,10 +54,11 @@ void ReadGate::Step(Time now, std::span<const Input> inputs, Output& out) {
 
 void ReadGate::On(Time /*now*/, const Timer& /*in*/, Output& /*out*/) {}
 
-void ReadGate::On(Time /*now*/, const LocalWaiting& in, Output& /*out*/) {
+void ReadGate::On(Time now, const LocalWaiting& in, Output& /*out*/) {
   COPPICE_CHECK(in.loop >= 0 && in.loop < kGateLoopsMax);
   waiting_.loops.push_back(in);
   waiting_.urgent = true;
+  paused_since_ = std::min(paused_since_, now - in.paused);
 }
 
 void ReadGate::On(Time now, const ChildRound& in, Output& out) {
@@ -75,6 +76,7 @@ void ReadGate::On(Time now, const ChildRound& in, Output& out) {
     relaxed_since_ = std::min(relaxed_since_, now);
   } else {
     waiting_.urgent = true;
+    paused_since_ = std::min(paused_since_, now - in.paused);
   }
 }
 
@@ -187,6 +189,7 @@ void ReadGate::Requeue(Time now, std::ptrdiff_t count) {
       if (child.relaxed) relaxed_since_ = std::min(relaxed_since_, now);
     }
     waiting_.urgent |= members.urgent;
+    if (members.urgent) paused_since_ = now - kReadPauseMax;
     refresh_now_ |= members.empty();
   }
   rounds_.erase(rounds_.begin(), end);
@@ -204,7 +207,9 @@ void ReadGate::ServeApplied(Output& out) {
   if (fresh > fresh_) out.publish_fresh = fresh_ = fresh;
   std::erase_if(answered_, [&](const Answered& a) {
     if (a.index > applied_ && !COPPICE_MUTANT(kServeBeforeApplied)) return false;
-    for (const auto& [loop, slot] : a.loops) out.serve.push_back({loop, slot, fresh_, a.index});
+    for (const LocalWaiting& reads : a.loops) {
+      out.serve.push_back({reads.loop, reads.slot, fresh_, a.index});
+    }
     return true;
   });
 }
@@ -219,7 +224,7 @@ Time ReadGate::SendDue() const {
   if (!up_) return kNever;
   Time due = RefreshDue();
   if (waiting_.urgent) {
-    due = std::min(due, last_sent_ + gap_);
+    due = std::min({due, last_sent_ + gap_, PausesEndAt(paused_since_)});
   } else if (!waiting_.children.empty()) {
     due = std::min(due, relaxed_since_ + config_.merge_window);
   }
@@ -276,7 +281,8 @@ void ReadGate::Send(Time now, Output& out) {
   const Micros patience =
       (relaxed ? config_.relaxed_patience : 0) +
       std::min(std::max(2 * srtt_, config_.retry_min) << lost_in_a_row_, kRetryMax);
-  out.send.push_back({FreshId(), relaxed, witness, retries && waiting_.empty()});
+  out.send.push_back({FreshId(), relaxed, witness, retries && waiting_.empty(),
+                      PausedFor(std::exchange(paused_since_, kNever), now)});
   rounds_.push_back({.id = out.send.back().id,
                      .sent_at = now,
                      .stamped = !witnessed,

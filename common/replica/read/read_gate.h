@@ -43,6 +43,7 @@ struct ReadGateConfig {
 //   but for Resumed;
 // - a round that only keeps this node fresh is in no hurry, and holds up none that somebody
 //   waits for;
+// - the gap between rounds never holds a read beyond kReadPauseMax, earlier hops included;
 // - a round has a witness only if all that is in it came from that voter. Such a round says nothing
 //   about this node's freshness or other rounds, as the witness spoke before the round left.
 //
@@ -59,12 +60,14 @@ class ReadGate {
   struct LocalWaiting {  // `loop` moved what waited into asked[slot]; until its ServeLoop it keeps
     int loop = 0;        // that list closed
     int slot = 0;
+    Micros paused = 0;  // of kReadPauseMax
   };
   struct ChildRound {
     std::uint64_t child = 0;     // connection
     std::uint64_t child_id = 0;  // the child's own id of its round, echoed in the answer
     bool relaxed = false;        // an idle refresh: may wait for `merge_window`
     Witness witness{};
+    Micros paused = 0;  // of kReadPauseMax
   };
   struct ChildGone {
     std::uint64_t child = 0;
@@ -95,6 +98,7 @@ class ReadGate {
     bool relaxed = false;  // nobody waits: only refreshes
     Witness witness{};
     bool repeated = false;      // only for the members of unanswered rounds
+    Micros paused = 0;          // the longest that one of its reads has been held
     std::string_view traces{};  // for ReadRound::traces; set by the gate's owner
   };
   struct ServeLoop {
@@ -197,6 +201,7 @@ class ReadGate {
   bool up_ = false;
   Members waiting_;
   Time relaxed_since_ = kNever;
+  Time paused_since_ = kNever;      // of the urgent members that wait, for PausedFor
   std::vector<Round> rounds_;       // in flight, oldest first
   std::vector<Answered> answered_;  // local batches that wait for apply
   Index applied_;

@@ -6,6 +6,8 @@
 #include <utility>
 #include <vector>
 
+#include "common/replica/read/overlap.h"
+
 namespace coppice::replica {
 namespace {
 
@@ -261,6 +263,29 @@ TEST(ReadGate, UnderLoadTheGapBetweenRoundsGrowsButNotAboveItsMaximum) {
   }
   EXPECT_GE(longest, 250);
   EXPECT_LE(longest, 510) << "a tick more";
+}
+
+TEST(ReadGate, TheGapHoldsAReadOnlyForWhatEarlierHopsHaveLeftOfThePause) {
+  ReadGateConfig config = QuietConfig();
+  config.gap_max = 4000;  // its first step is 500
+  GateFixture f(config);
+  f.Warm();
+  f.Ask(0);
+  const std::uint64_t second = f.Ask(1);
+  ASSERT_EQ(f.Ask(2), 0U);
+  ASSERT_TRUE(f.Do(Gate::UpstreamAnswer{second, Index(10)}).send.empty());
+  EXPECT_EQ(f.gate.NextDeadline(), f.now + 500);
+
+  f.Do(Gate::ChildRound{.child = 1, .child_id = 1, .paused = kReadPauseMax - 200});
+  EXPECT_EQ(f.gate.NextDeadline(), f.now + 200);
+  f.now += 100;
+  ASSERT_EQ(f.Do(Gate::LocalWaiting{3, 0, kReadPauseMax}).send.size(), 1U);
+  EXPECT_EQ(f.out.send[0].paused, kReadPauseMax);
+
+  f.Do(Gate::LocalWaiting{4, 0, 1000});
+  f.now += 500;
+  ASSERT_EQ(f.Do(Gate::Timer{}).send.size(), 1U);
+  EXPECT_EQ(f.out.send[0].paused, 1500);
 }
 
 TEST(ReadGate, AnIdleGateRefreshesAtItsIntervalAndOtherRoundsCountAsRefresh) {
