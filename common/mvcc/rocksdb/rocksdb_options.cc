@@ -6,6 +6,7 @@
 #include "common/mvcc/rocksdb/rocksdb_log.h"
 #include "common/mvcc/rocksdb/rocksdb_threads.h"
 #include "common/mvcc/rocksdb/table_contents.h"
+#include "rocksdb/slice_transform.h"
 #include "rocksdb/table.h"
 #include "rocksdb/version.h"
 
@@ -109,6 +110,8 @@ std::vector<rocksdb::ColumnFamilyDescriptor> Families(
   rev.sst_partitioner_factory = aligner;
   rocksdb::ColumnFamilyOptions small = FamilyOptions(options, cache);
   small.write_buffer_size = std::max<std::size_t>(options.write_buffer_bytes / 4, 1U << 20);
+  // Every batch rewrites "mvcc/applied" and "stamps/head". A hint for each saves two searches.
+  small.memtable_insert_with_hint_prefix_extractor.reset(rocksdb::NewCappedPrefixTransform(8));
   return {{rocksdb::kDefaultColumnFamilyName, small}, {"rev", rev}, {"meta", small}};
 }
 
