@@ -11,7 +11,7 @@ from unittest import mock
 from harness import BIN_DIR, Cluster, Results, coppice, eventually, skip_suite
 from support import attached
 from support.network import namespaces
-from support.releases import FIXTURES, NO_READ_LEASES, ctl, history, identity, read_lease_list, try_ctl
+from support.releases import FIXTURES, NO_READ_LEASES, ctl, history, identity, read_lease_list, stamps, try_ctl
 
 
 def check_cluster(cluster, expected):
@@ -22,6 +22,8 @@ def check_cluster(cluster, expected):
     for name in names:
         assert history(cluster, name) == expected["history"], f"{name} serves other keys"
         assert identity(cluster, name) == expected["identity"], f"{name} is in another cluster"
+        if stamped := expected.get("stamps"):
+            assert stamps(cluster, name, stamped[0]["revision"]) == stamped, f"{name} has other stamps"
     assert read_lease_list(cluster, "l1") == expected.get("read_leases", NO_READ_LEASES)
     assert attached.status(cluster, env=os.environ)["mode"] == expected.get("attach_mode", "none")
     for lease in expected["leases"]:

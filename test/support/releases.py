@@ -85,6 +85,13 @@ def history(cluster, name):
     return states
 
 
+def stamps(cluster, name, first):
+    """The changes from revision `first` on, with their times and authors."""
+    done = try_ctl(cluster, name, "history", "--stamps", f"--rev={first}", "--limit=1000000", program=COPPICECTL)
+    assert done.returncode == 0, done.stderr
+    return [json.loads(line) for line in done.stdout.splitlines()]
+
+
 def identity(cluster, name):
     """The cluster ID and the members."""
     listed = ctl(cluster, name, "member", "list")

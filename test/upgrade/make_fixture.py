@@ -24,6 +24,7 @@ Run it with the programs of the release in question. test/e2e/old_data.py opens 
     release-0.13         --leases --auth --attach
     release-0.14         --leases --auth --attach
     release-0.15         --leases --auth --members --restore --read-leases
+    release-0.16         --leases --auth --members --restore --read-leases --stamps
 """
 
 import argparse
@@ -37,9 +38,10 @@ import tempfile
 from harness import COPPICECTL, Cluster, coppice, eventually
 from support import attached
 from support.network import namespaces
-from support.releases import FIXTURES, ctl, grant, history, identity, read_lease, read_lease_list, try_ctl
+from support.releases import FIXTURES, ctl, grant, history, identity, read_lease, read_lease_list, stamps, try_ctl
 
 CENTURY_S = 100 * 365 * 86400
+STAMPED_PUTS = 34  # more than a row of stamps
 
 
 def start_all(cluster):
@@ -128,6 +130,7 @@ def fill(cluster, args):
         start_all(cluster)
     if args.unix_peer:
         add_member(cluster, "spare", "--learner", "--peer-urls=unix://spare:1")
+    stamped = [ctl(cluster, "l1", "put", "stamped", str(n)) for n in range(STAMPED_PUTS if args.stamps else 0)]
     cluster.stop(cluster.config["names"])
     start_all(cluster)
     if args.read_leases:
@@ -135,6 +138,9 @@ def fill(cluster, args):
     ctl(cluster, "v1", "del", "gone")
     expected |= {"history": history(cluster, "v1"), "identity": identity(cluster, "v1")}
     assert history(cluster, "l1") == expected["history"]
+    if stamped:
+        expected["stamps"] = stamps(cluster, "v1", stamped[0]["header"]["revision"])
+        assert all(change["time"] for change in expected["stamps"])
     cluster.kill("v1")  # its last write is only in the log
     return expected
 
@@ -149,7 +155,8 @@ def main():
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("name")
     parser.add_argument("bin_dir")
-    for option in ("--leases", "--members", "--restore", "--unix-peer", "--auth", "--read-leases", "--attach"):
+    for option in ("--leases", "--members", "--restore", "--unix-peer", "--auth", "--read-leases", "--attach",
+                   "--stamps"):
         parser.add_argument(option, action="store_true")
     args = parser.parse_args()
     if not namespaces.enter():  # where the ports stored in a fixture are free

@@ -8,7 +8,6 @@ already in that directory are used as they are. With commits as arguments, only 
 
 import concurrent.futures
 import contextlib
-import json
 import os
 import shutil
 import subprocess
@@ -21,7 +20,7 @@ from harness import BIN_DIR, COPPICECTL, LOADGEN, ROOT, Results, coppice, eventu
 from support import recovery, snapshots
 from support.load import forwarded
 from support.releases import (add_unix_member, ctl, downgrade, grant, leased_read, make_leader, overview, post,
-                              read_lease, try_ctl, try_read_lease)
+                              read_lease, stamps, try_ctl, try_read_lease)
 
 CURRENT = "0.16"
 ORDER = ["v1", "v2", "v3", "l1", "p1", "p2"]
@@ -236,9 +235,7 @@ def check_stamps_agree(cluster):
     ctl(cluster, "p1", "put", "last", "stamped")
     known = {}
     for name in ORDER[:4]:
-        done = try_ctl(cluster, name, "history", "--stamps", "--rev=2", "--limit=1000000", program=COPPICECTL)
-        assert done.returncode == 0, done.stderr
-        changes = [json.loads(line) for line in done.stdout.splitlines()]
+        changes = stamps(cluster, name, 2)
         assert not changes[0]["time"] and changes[-1]["time"], name
         for change in changes:
             assert not change["time"] or known.setdefault(change["revision"], change) == change, (name, change)
