@@ -267,7 +267,8 @@ TEST_F(FullDiskTest, WritesGoOnWhileCompactionsDoNotFit) {
     EraseOneIn(100);
     ASSERT_TRUE(engine_->Flush().ok());
     if (i % 45 == 44) {
-      ASSERT_TRUE(engine_->CompactRange("", "").ok());
+      const Status status = engine_->CompactRange("", "");
+      ASSERT_TRUE(status.ok()) << status;
     }
   }
   capacity_ = 1ULL << 40;

@@ -1,8 +1,10 @@
 #include "common/mvcc/rocksdb/reclaim.h"
 
 #include <algorithm>
+#include <filesystem>
 #include <optional>
 #include <string>
+#include <system_error>
 #include <utility>
 #include <vector>
 
@@ -128,6 +130,8 @@ void RewriteTable(rocksdb::DB& db, rocksdb::ColumnFamilyHandle& family,
     result.postponed = true;
   } else {
     result.status = status;
+    std::error_code ignored;
+    result.undeleted |= std::filesystem::exists(db.GetName() + table.name, ignored);
   }
 }
 

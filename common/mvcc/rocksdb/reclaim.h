@@ -16,6 +16,7 @@ struct Reclaimed {
   rocksdb::Status status;
   std::uint64_t needed_bytes = 0;  // free space for the smallest file that did not fit; 0: all did
   bool postponed = false;          // another compaction was using some files
+  bool undeleted = false;          // RocksDB still keeps a file that the pass has replaced
   // The snapshots that keep erased rows, and how many bytes of each the next pass could free
   // without it. Files that it would not rewrite, or has no room to, count as 0.
   std::map<OpenSnapshots::Id, std::uint64_t> held_bytes;

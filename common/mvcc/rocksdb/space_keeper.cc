@@ -21,6 +21,8 @@ constexpr std::chrono::milliseconds kStarvedCheckInterval{50};
 constexpr std::chrono::milliseconds kCompactionCheckInterval{5};
 constexpr std::chrono::seconds kStarvedFor{10};  // RocksDB retries every second
 constexpr std::chrono::seconds kReclaimRetry{2};
+// A refused compaction sleeps for a second. Meanwhile RocksDB deletes no file that is newer.
+constexpr std::chrono::milliseconds kDeletionDelay{1100};
 // Below this, erased rows do not wait until RocksDB happens to compact them.
 constexpr std::uint64_t kReclaimFreeBytes = 256U << 20;
 // Below this, a flush waits for them to be reclaimed, while there is still room to rewrite a file.
@@ -56,8 +58,10 @@ Reclaimed SpaceKeeper::ReclaimNow() {
   const std::lock_guard lock(reclaiming_);
   for (int pass = 1;; ++pass) {
     Reclaimed result = RunPass(0);
-    if (!result.postponed || !result.status.ok() || pass == kPasses) return result;
-    std::this_thread::sleep_for(pass * 2 * kStarvedCheckInterval);
+    const bool space_follows = result.needed_bytes != 0 && result.undeleted;
+    if (!result.status.ok() || pass == kPasses) return result;
+    if (!result.postponed && !space_follows) return result;
+    std::this_thread::sleep_for(space_follows ? kDeletionDelay : pass * 2 * kStarvedCheckInterval);
   }
 }
 
