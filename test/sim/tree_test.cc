@@ -131,13 +131,15 @@ TEST_F(TreeTest, TheLeadersMessagesDoNotGrowWithLearnersBelowRelays) {
   EXPECT_NEAR(many_.writing.taken, few_.writing.taken, few_.writing.taken / 5) << many_.types;
 }
 
+// The model has the most rounds. The lower bounds leave them out, as their number is by chance.
 TEST_F(TreeTest, AnIdleLeaderHasNoMoreMessagesThanTheModelSays) {
+  const double rounds = kFollowers * kIdleRoundsMax;
   const double sent = kFollowers * kIdleToFollower + kProxies * kIdleToProxy;
   const double taken = kFollowers * kIdleFromFollower + kProxies * kIdleFromProxy;
   EXPECT_LE(many_.idle.sent, sent) << many_.types;
-  EXPECT_GE(many_.idle.sent, sent * 0.6) << many_.types;
+  EXPECT_GE(many_.idle.sent - many_.idle.rounds, (sent - rounds) * 0.8) << many_.types;
   EXPECT_LE(many_.idle.taken, taken) << many_.types;
-  EXPECT_GE(many_.idle.taken, taken * 0.6) << many_.types;
+  EXPECT_GE(many_.idle.taken - many_.idle.rounds, (taken - rounds) * 0.8) << many_.types;
   EXPECT_LE(many_.idle.bytes_taken - few_.idle.bytes_taken,
             (kMany - kFew) * kIdleBytesFromLearner +
                 (many_.idle.taken - few_.idle.taken) * kIdleMessageBytes);
