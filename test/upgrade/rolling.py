@@ -16,7 +16,7 @@ import tempfile
 import threading
 import time
 
-from harness import BIN_DIR, COPPICECTL, LOADGEN, ROOT, Results, coppice, eventually
+from harness import BIN_DIR, LOADGEN, ROOT, Results, coppice, eventually
 from support import recovery, snapshots
 from support.load import forwarded
 from support.releases import (add_unix_member, ctl, downgrade, grant, leased_read, make_leader, overview, post,
