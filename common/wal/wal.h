@@ -74,6 +74,7 @@ class Wal {
   // has refused a write. The first append after a Sync may start a new segment, which the next Sync
   // makes durable.
   Status Append(std::span<const EntryPtr> entries, const std::optional<HardState>& hard_state);
+  // Makes all appends durable. It may first write a step of zeros for the next ones.
   Status Sync();
 
   // Reads entries [from, to] that are in the log, up to `bytes_max` of records (at least one entry
@@ -97,7 +98,7 @@ class Wal {
 
   Index first_index() const;
   Index last_index() const;
-  std::uint64_t bytes() const;  // on disk, zeros ahead included
+  std::uint64_t bytes() const;  // on disk, with the zeros ahead as of the last Append
 
  private:
   class Impl;

@@ -21,7 +21,7 @@ constexpr std::chrono::milliseconds kStarvedCheckInterval{50};
 constexpr std::chrono::milliseconds kCompactionCheckInterval{5};
 constexpr std::chrono::seconds kStarvedFor{10};  // RocksDB retries every second
 constexpr std::chrono::seconds kReclaimRetry{2};
-// A refused compaction sleeps for a second. Meanwhile RocksDB deletes no file that is newer.
+// A refused compaction sleeps for a second. Until then, RocksDB keeps all files written since.
 constexpr std::chrono::milliseconds kDeletionDelay{1100};
 // Below this, erased rows do not wait until RocksDB happens to compact them.
 constexpr std::uint64_t kReclaimFreeBytes = 256U << 20;

@@ -36,6 +36,7 @@ class Pacer {
 
   // How long a batch usually takes to be answered.
   void SetLatency(Micros latency) { latency_ = latency; }
+  // Whether bursts on fewer than kConnectionsMin connections wait too.
   void PacePipelines(bool paces) { paces_pipelines_ = paces; }
   // The wall clock minus the clock of `now`.
   void SetWallOffset(Micros offset) { wall_offset_ = offset; }
