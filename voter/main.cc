@@ -51,6 +51,7 @@ int main(int argc, char** argv) {
   process::KeepResidentBelow(options.flags.memory.flags.limit);
   options.tuning.fragmented_bytes = process::FragmentedBytes;
   options.tuning.load_threads = io::UsableCpus();
+  options.tuning.on_load = process::ExpectHeapGrowth;
   options.tuning.on_load_thread = process::TakeMainArena;
   process::BeginLog(options.flags);
   process::MemoryLimitWatch memory_watch(options.flags, NodeRole::kVoter,

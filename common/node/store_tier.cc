@@ -80,6 +80,7 @@ mvcc::StoreOptions StoreTier::StoreOptions(process::Runtime& runtime,
   options.memory = flags.memory;
   options.fragmented_bytes = tuning.fragmented_bytes;
   options.load_threads = tuning.load_threads;
+  options.on_load = tuning.on_load;
   options.on_load_thread = tuning.on_load_thread;
   options.write_behind = PipelineEntries(runtime, flags, tuning) != 0;
   return options;

@@ -9,12 +9,15 @@
 #include <algorithm>
 #include <atomic>
 #include <chrono>
+#include <condition_variable>
 #include <csignal>
 #include <cstdint>
 #include <cstdlib>
 #include <fstream>
+#include <mutex>
 #include <string>
 #include <thread>
+#include <utility>
 #include <vector>
 
 #include "common/process/huge_page_policy.h"
@@ -77,14 +80,42 @@ std::uint64_t AnonymousBytes() {
   return (resident - shared) * static_cast<std::uint64_t>(sysconf(_SC_PAGESIZE));
 }
 
+// GrowthNotice ends the pause between two samples of the heap. Thread: any.
+class GrowthNotice {
+ public:
+  // It is never destroyed, because the sampling thread outlives main.
+  static GrowthNotice& Get() {
+    static auto* const notice = new GrowthNotice;
+    return *notice;
+  }
+
+  void Give() {
+    const std::lock_guard lock(mutex_);
+    given_ = true;
+    changed_.notify_one();
+  }
+
+  // Returns whether a notice came before the timeout.
+  bool Await(std::chrono::milliseconds timeout) {
+    std::unique_lock lock(mutex_);
+    changed_.wait_for(lock, timeout, [this] { return given_; });
+    return std::exchange(given_, false);
+  }
+
+ private:
+  std::mutex mutex_;
+  std::condition_variable changed_;
+  bool given_ = false;
+};
+
 void* FollowHeapSize(void* /*unused*/) {
   using std::chrono::milliseconds;
+  constexpr milliseconds kFirstPause(10);
   HugePagePolicy policy;
   bool enabled = false;
-  // The first samples are close together, so that a store is loaded into huge pages.
-  milliseconds pause(10);
+  milliseconds pause = kFirstPause;
   while (true) {
-    std::this_thread::sleep_for(pause);
+    if (GrowthNotice::Get().Await(pause)) pause = kFirstPause;
     std::uint64_t epoch = 1;  // writing it refreshes the statistics
     (void)mallctl("epoch", nullptr, nullptr, &epoch, sizeof(epoch));
     const std::uint64_t active = Read("stats.active");
@@ -117,6 +148,10 @@ void UseHugePages() {
     pthread_detach(thread);
   }
   pthread_sigmask(SIG_SETMASK, &before, nullptr);
+}
+
+void ExpectHeapGrowth() {
+  GrowthNotice::Get().Give();
 }
 
 void KeepResidentBelow(std::uint64_t limit_bytes) {

@@ -4,6 +4,8 @@ namespace coppice::process {
 
 void UseHugePages() {}
 
+void ExpectHeapGrowth() {}
+
 void KeepResidentBelow(std::uint64_t /*limit_bytes*/) {}
 
 void PlanArenas(int /*loops*/) {}

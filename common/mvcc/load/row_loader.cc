@@ -47,6 +47,7 @@ class RowLoader {
   }
 
   Status Run() {
+    if (options_.on_load != nullptr) options_.on_load();
     std::vector<Status> results(threads_.count);
     threads_.ForEach(results.size(), [&](std::size_t i) { results[i] = ReadRanges(); });
     for (const Status& result : results) COPPICE_RETURN_IF_ERROR(result);

@@ -88,6 +88,19 @@ class BulkLoad : public ::testing::TestWithParam<int> {
   testing::Harness source_{std::make_unique<testing::MemoryPlace>()};
 };
 
+TEST_P(BulkLoad, AnnouncesEachLoadOnceBeforeItsThreadsStart) {
+  static int loads = 0;
+  options_.on_load = [] {
+    EXPECT_EQ(g_load_threads, 0);
+    ++loads;
+  };
+  PutRandom(5000, 100);
+  testing::Harness joiner(std::make_unique<testing::MemoryPlace>(), options_);
+  loads = 0;
+  ASSERT_TRUE(joiner.Prepare(source_).ok());
+  EXPECT_EQ(loads, 1);
+}
+
 TEST_P(BulkLoad, GivesTheSameIndexAsIncrementalWrites) {
   Write(3, [](int i) { return LeaseGrantOp{.id = i + 1, .ttl = 100}; });
   Write(25'000, [&](int) { return NextCommand(); });

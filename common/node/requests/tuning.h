@@ -32,6 +32,7 @@ struct Tuning {
   ReadGrant::Options read_grant{};                // of each io loop
   std::uint64_t (*fragmented_bytes)() = nullptr;  // as in mvcc::StoreOptions
   int load_threads = 1;                           // likewise
+  void (*on_load)() = nullptr;                    // likewise
   void (*on_load_thread)() = nullptr;             // likewise
 
   std::optional<mvcc::EventLimits> event_limits{};  // none: they follow the budget
