@@ -15,6 +15,8 @@ constexpr std::uint64_t kDiskLow = 64U << 20;
 constexpr std::uint64_t kDiskHysteresis = 8U << 20;
 constexpr Micros kSpaceSampleInterval = 100 * kMillisecond;
 constexpr Micros kLowSampleInterval = 10 * kMillisecond;
+// Within one interval, a fast writer can take the disk from ample to short.
+constexpr std::uint64_t kGrowthPerSample = 2U << 20;
 constexpr Micros kCaughtUpStaleness = 3 * kSecond;  // an idle voter sends a round each second
 
 struct StoreDisk {
@@ -51,13 +53,15 @@ void SpaceWatch::AddMetrics(metrics::Registry& registry) {
 
 const SpaceWatch::State& SpaceWatch::Step(Time now, Term led, bool failing) {
   const Micros interval = state_.low_on_disk ? kLowSampleInterval : kSpaceSampleInterval;
-  if (now >= sampled_at_ + interval) Sample(now, led);
+  const bool grew = store_.HistoryBytes() >= sampled_history_bytes_ + kGrowthPerSample;
+  if (grew || now >= sampled_at_ + interval) Sample(now, led);
   CheckMemory(failing);
   return state_;
 }
 
 void SpaceWatch::Sample(Time now, Term led) {
   sampled_at_ = now;
+  sampled_history_bytes_ = store_.HistoryBytes();
   const bool leads = led != Term();
   Time fresh_as_of = 0;
   store_.Visit([&](const mvcc::ReadView& view) {

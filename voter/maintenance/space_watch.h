@@ -36,8 +36,8 @@ class SpaceWatch {
       : options_(options), disk_(disk), store_(store) {}
 
   void AddMetrics(metrics::Registry& registry);
-  // Checks the memory in every step, and the rest at short intervals. `led` is the term in
-  // which this voter leads, or 0. `failing` is node::Log::Input::failing.
+  // Checks the memory in every step, and the rest at short intervals and after large writes.
+  // `led` is the term in which this voter leads, or 0. `failing` is node::Log::Input::failing.
   const State& Step(Time now, Term led, bool failing);
   // Called while a quota alarm is raised, so that earlier writes cannot raise it again.
   void ForgetWrites();
@@ -64,6 +64,7 @@ class SpaceWatch {
   const mvcc::Store& store_;
   State state_;
   Time sampled_at_ = -kSecond;
+  std::uint64_t sampled_history_bytes_ = 0;
   Time over_quota_since_ = kNever;
   std::optional<Contents> contents_;  // at the last sample, if the store had caught up
   std::uint64_t log_free_bytes_ = UINT64_MAX;

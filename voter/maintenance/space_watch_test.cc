@@ -85,6 +85,18 @@ TEST_F(SpaceWatchTest, TheDiskMustHoldADeleteThatMemoryCannot) {
   EXPECT_TRUE(Follow(2 * kSecond).short_of_disk);
 }
 
+TEST_F(SpaceWatchTest, LargeWritesDoNotWaitForTheTimer) {
+  store_->PublishFresh(kSecond);
+  ASSERT_TRUE(disk_.CreateDirectories("d/member/store").ok());
+  disk_.SetCapacity(1U << 30);
+  EXPECT_FALSE(Follow(kSecond).low_on_disk);
+  disk_.SetCapacity(60U << 20);
+  Put(1, 1U << 20);
+  EXPECT_FALSE(Follow(kSecond + 1).low_on_disk);
+  Put(1, 1U << 20);
+  EXPECT_TRUE(Follow(kSecond + 2).low_on_disk);
+}
+
 TEST_F(SpaceWatchTest, WatchesTheStoreThatASnapshotInstalled) {
   disk_.SetCapacity(1000);
   ASSERT_TRUE(disk_.CreateDirectories("d/member").ok());

@@ -18,6 +18,8 @@ constexpr Micros kSilentMemberPause = 30 * kSecond;
 constexpr Micros kSizeWaitMax = 10 * kSecond;
 constexpr Micros kEtcdCommitWait = 250 * kMillisecond;  // By default it commits every 100 ms.
 constexpr std::int64_t kAmpleHeadroom = 256 << 20;
+// A voter reports that it is low on disk only 32 MiB before the alarm, and stores each byte twice.
+constexpr std::uint64_t kBytesPerReading = 2U << 20;
 
 Failure SpaceFailure(const SpaceProbe& probe, std::string_view cause) {
   return Error(
@@ -64,7 +66,7 @@ void SpaceGuard::Observe(Member& member, Time now) const {
 
 void SpaceGuard::Refresh(std::span<const KeyRepair> batch) {
   for (Member& member : members_) {
-    bool close = false;
+    bool close = member.admitted_bytes >= kBytesPerReading;
     bool full = false;
     for (const auto& [kind, budget] : member.budgets) {
       close |= budget.unreported() + budget.Cost(batch) > budget.Headroom() / 8;
@@ -74,6 +76,7 @@ void SpaceGuard::Refresh(std::span<const KeyRepair> batch) {
     if (now < member.read_at && !(member.silent ? full : close)) continue;
     const bool scrape = full || now >= member.scrape_at;
     member.silent = !member.probe->Read(scrape);
+    member.admitted_bytes = 0;
     const Time done = client::Now();
     if (!member.silent) Observe(member, done);
     member.read_at = done + (member.silent ? kSilentMemberPause : kSizeReadInterval);
@@ -133,6 +136,9 @@ Outcome SpaceGuard::Admit(std::span<KeyRepair>& batch, bool atomic) {
   while (!Fits(batch)) batch = first(ops /= 2);
   for (Member& member : members_) {
     for (auto& [kind, budget] : member.budgets) admitted_.emplace_back(&budget, budget.Cost(batch));
+    for (const KeyRepair& repair : batch) {
+      if (repair.pending()) member.admitted_bytes += repair.key.size() + repair.value.bytes;
+    }
   }
   return {};
 }

@@ -34,7 +34,8 @@ class SpaceGuard {
     std::map<SpaceKind, SpaceBudget> budgets{};
     Time read_at = 0;  // when the next reading is due
     Time scrape_at = 0;
-    bool silent = false;  // The last reading failed.
+    std::uint64_t admitted_bytes = 0;  // of keys and values, since the last reading
+    bool silent = false;               // The last reading failed.
   };
 
   void Observe(Member& member, Time now) const;
