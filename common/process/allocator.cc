@@ -85,8 +85,8 @@ class GrowthNotice {
  public:
   // It is never destroyed, because the sampling thread outlives main.
   static GrowthNotice& Get() {
-    static auto* const notice = new GrowthNotice;
-    return *notice;
+    static GrowthNotice& notice = *new GrowthNotice;
+    return notice;
   }
 
   void Give() {
