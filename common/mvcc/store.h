@@ -219,7 +219,7 @@ struct StoreOptions {
   std::uint64_t (*fragmented_bytes)() = nullptr;  // of the allocator; called by any thread
   // How many threads Open and Prepare may keep busy, the caller's included. 1 starts no thread.
   int load_threads = 1;
-  void (*on_load)() = nullptr;         // runs before they read the rows
+  void (*on_load)() = nullptr;         // runs once per load, on the caller's thread, first
   void (*on_load_thread)() = nullptr;  // runs first on each thread that they start
   bool write_behind = false;           // without this, ApplyInput::write_behind has no effect
 

@@ -13,8 +13,8 @@ namespace coppice::process {
 // (transparent_hugepage) or the parent process has disabled them. Thread: main.
 void UseHugePages();
 
-// That thread samples the heap as rarely as once a second. This makes it sample often for a while,
-// so that a store is loaded into huge pages. Any thread.
+// Makes that thread sample the heap now and often for a few seconds, instead of once a second, so
+// that a store is loaded into huge pages. Any thread.
 void ExpectHeapGrowth();
 
 // From now on that thread returns free pages to the system, and suspends huge pages, whenever the

@@ -15,7 +15,7 @@ constexpr std::uint64_t kDiskLow = 64U << 20;
 constexpr std::uint64_t kDiskHysteresis = 8U << 20;
 constexpr Micros kSpaceSampleInterval = 100 * kMillisecond;
 constexpr Micros kLowSampleInterval = 10 * kMillisecond;
-// Within one interval, a fast writer can take the disk from ample to short.
+// A fast writer could otherwise use the whole margin between low and short within one interval.
 constexpr std::uint64_t kGrowthPerSample = 2U << 20;
 constexpr Micros kCaughtUpStaleness = 3 * kSecond;  // an idle voter sends a round each second
 

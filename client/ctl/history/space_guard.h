@@ -39,7 +39,8 @@ class SpaceGuard {
   };
 
   void Observe(Member& member, Time now) const;
-  // Takes the readings that are due, and those of the members for which `batch` is a close fit.
+  // Takes the readings that are due by time or by bytes written, and those of the members for which
+  // `batch` is a close fit.
   void Refresh(std::span<const KeyRepair> batch);
   // Says why `batch` cannot be written. If `patient`, ignores what a later reading may resolve.
   Outcome Refusal(std::span<const KeyRepair> batch, bool patient) const;
