@@ -29,6 +29,7 @@ constexpr MinorVersion kAttachVersion = 7;         // entries that copy an etcd
 constexpr MinorVersion kHealthVersion = 9;         // voters report their health to the leader
 constexpr MinorVersion kCheapDeletesVersion = 15;  // a smaller memory reserve for deletes
 constexpr MinorVersion kFleetVersion = 16;  // messages whose size is independent of the fleet
+constexpr MinorVersion kStampsVersion = 16;
 constexpr MinorVersion kOwnVersion = 16;
 
 // Returns "0.N", or "unknown".

@@ -16,7 +16,7 @@ import tempfile
 import threading
 import time
 
-from harness import BIN_DIR, LOADGEN, ROOT, Results, coppice, eventually
+from harness import BIN_DIR, COPPICECTL, LOADGEN, ROOT, Results, coppice, eventually
 from support import recovery, snapshots
 from support.load import forwarded
 from support.releases import (add_unix_member, ctl, downgrade, grant, leased_read, make_leader, overview, post,
@@ -304,9 +304,26 @@ def check_predecessor_survives_upgrade_and_rollback(old):
             eventually(lambda: "was abandoned with --force-new-cluster" in cluster.log_text(name), 60)
 
 
+def check_old_leader_is_not_asked_for_times(old):
+    """With authentication, a node of 0.15 denies permission for a relayed call that it does not know."""
+    with coppice(3, bin_dir=old) as cluster:
+        cluster.stop(["v3"])
+        cluster.bin_dir = BIN_DIR
+        cluster.start("v3")
+        cluster.wait_ready(ORDER[:3], 60)
+        make_leader(cluster, "v1")
+        eventually(lambda: versions_at(cluster, "v3") == {"v1": "0.15", "v2": "0.15", "v3": CURRENT}, 60)
+        for command in ("user add root:pw", "role add root", "user grant-role root root", "auth enable"):
+            ctl(cluster, "v3", *command.split())
+        done = try_ctl(cluster, "v3", "get", "first", "--as-of=now", "--user=root:pw", program=COPPICECTL)
+        assert "the server has no stamps" in done.stderr, done.stderr
+        assert "audit: refused" not in cluster.log_text(*ORDER[:3])
+
+
 def from_e38b4941():
     from_format_3("e38b4941", "0.15")
     old = build("e38b4941", "coppicectl")
+    check_old_leader_is_not_asked_for_times(old)
     check_unknown_predecessor_delays_the_switch(old)
     check_predecessor_survives_upgrade_and_rollback(old)
 

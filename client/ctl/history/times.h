@@ -26,7 +26,7 @@ void AddTimeFlag(FlagSet& flags, std::string name, std::string* value, const std
 // Asks the cluster. `lower_bound` is as in RevisionAtRequest.
 Outcome FindRevisionAt(Session& session, Micros time, Revision& revision, bool lower_bound = false);
 Outcome FindRevisionAt(Session& session, std::string_view time, Revision& revision);
-// Explains Unimplemented, and otherwise returns `failed`.
+// Explains the errors that a node without stamps gives, and otherwise returns `failed`.
 Outcome ExplainMissingStamps(const Status& status, Outcome failed);
 
 }  // namespace coppice::ctl

@@ -12,6 +12,7 @@
 #include "common/api/stamp_author.h"
 #include "common/api/wire/parse.h"
 #include "common/base/coding.h"
+#include "common/base/version.h"
 #include "common/mvcc/stamps/stamp_reader.h"
 #include "coppice.pb.h"
 
@@ -60,6 +61,14 @@ Status WhyNoRevision(const mvcc::TimePosition& position) {
                                 position.kind == mvcc::TimePosition::Kind::kUnstamped
                                     ? "writes around it have no stamps"
                                     : "the next stamp is ahead of the voters' clocks"));
+}
+
+// With authentication, such a leader would deny permission for the call, and log it as an audit
+// event.
+bool LeaderLacksStamps(const Facts& facts) {
+  const MinorVersion version = facts.version->Of(facts.leader);
+  return facts.version->term == facts.term && version != kUnknownVersion &&
+         version < kStampsVersion;
 }
 
 // Parsing a message of empty fields would take many times its size.
@@ -175,6 +184,10 @@ void StampService::AwaitLaterTime(const SearchPtr& search, std::unique_ptr<api::
   if (state_.facts()->attached) {
     return replier->Fail(MakeStatus(StatusCode::kFailedPrecondition,
                                     "coppice: the writes of an attached etcd have no stamps"));
+  }
+  if (LeaderLacksStamps(*state_.facts())) {
+    return replier->Fail(
+        MakeStatus(StatusCode::kUnimplemented, "coppice: the leader's release has no stamps"));
   }
   if (!state_.facts()->is_leader) return state_.Forward(search->request, std::move(replier));
   if (!search->before_write) {
