@@ -43,6 +43,7 @@ def stamps_writes_at_every_tier(cluster: auth_cluster.Coppice) -> None:
     assert all(re.fullmatch(re.escape(harness.HOST) + r":\d+", change["address"]) for change in found), found
     for name in names:
         expect(trail(tool_at(cluster, name), f"/tiers/ --prefix --since={began}"), found, name)
+    assert "only while authentication is on" in tool_at(cluster).run("history --since=1h --by=deploy").stderr
     assert "time" not in trail(tool_at(cluster), "")[0] and " at " not in tool_at(cluster).ok("history")
 
 

@@ -21,7 +21,10 @@ constexpr Revision kFirstHistoryWindow = 50;
 constexpr std::int64_t kHistoryLimitDefault = 20;
 constexpr std::int64_t kLimitNotGiven = INT64_MIN;
 
-void HintAtPrefix(const KeySpan& span, const Options& options) {
+void ExplainEmptyList(const KeySpan& span, const SummaryFilter& filter, const Options& options) {
+  if (!filter.user.empty()) {
+    fmt::print(stderr, "Writes have a user for --by only while authentication is on.\n");
+  }
   if (!span.end.empty()) return;
   fmt::print(
       stderr,
@@ -69,7 +72,7 @@ class HistoryCommand final : public Command {
     };
     if (!archive_.target.url.empty()) {
       Outcome failed = ListArchived(archive_, {span, start_, since_time_}, filter_, print);
-      if (!failed && listed == 0) HintAtPrefix(span, context.options);
+      if (!failed && listed == 0) ExplainEmptyList(span, filter_, context.options);
       return failed;
     }
     HistoryReader reader(context, std::move(span));
@@ -82,7 +85,7 @@ class HistoryCommand final : public Command {
     if (Outcome failed = FindFirst(context.session, reader, first)) return failed;
     if (follow_) return Follow(context.session, reader, first, print);
     Outcome failed = Summarize(reader, first, reader.current(), print);
-    if (!failed && listed == 0) HintAtPrefix(reader.span(), context.options);
+    if (!failed && listed == 0) ExplainEmptyList(reader.span(), filter_, context.options);
     return failed;
   }
 
@@ -193,7 +196,7 @@ class HistoryCommand final : public Command {
     std::fflush(stdout);
     if (newest.empty()) {
       fmt::print(stderr, "No matching revision was found.\n");
-      HintAtPrefix(reader.span(), options);
+      ExplainEmptyList(reader.span(), filter_, options);
     }
     if (oldest > 1) {
       fmt::print(stderr, "Revisions up to {} {}.\n", oldest,
