@@ -4,6 +4,7 @@
 
 #include <cerrno>
 #include <cstdio>
+#include <filesystem>
 #include <memory>
 #include <system_error>
 #include <utility>
@@ -65,6 +66,10 @@ Status WriteToStdout(std::string_view piece) {
 Status SaveBackup(const std::string& path, bool to_stdout,
                   const std::function<Status(const BackupSink&)>& source) {
   if (to_stdout) return source(WriteToStdout);
+  if (std::error_code ignored;
+      std::filesystem::is_directory(std::filesystem::symlink_status(path, ignored))) {
+    return MakeStatus(StatusCode::kInvalidArgument, path + " is a directory; name a file");
+  }
   io::PosixDisk disk;
   COPPICE_ASSIGN_OR_RETURN(const auto download, Download::Begin(disk, path));
   const auto add = [&](std::string_view piece) { return download->Add(piece); };

@@ -4,6 +4,7 @@
 
 #include <algorithm>
 #include <optional>
+#include <set>
 #include <utility>
 
 #include "common/base/mutant.h"
@@ -100,7 +101,9 @@ Status AddStretches(Target& target, const Chain& chain, Coverage& coverage) {
     const Goal goal = NextBaseOf(chain, i);
     COPPICE_ASSIGN_OR_RETURN(const Route route, FindRoute(target, base, goal));
     if (!continues) coverage.stretches.push_back({base, base});
-    coverage.stretches.back().last = route.end();
+    // An empty segment may confirm an earlier time than that of a base without a stamp.
+    const bool adds = route.end().last > base.last || EndTimeOf(route.end()) > EndTimeOf(base);
+    coverage.stretches.back().last = adds ? route.end() : base;
     continues = goal.IsReachedBy(route.end());
     if (!route.hole.ok()) coverage.missing.push_back(route.hole);
   }
@@ -133,6 +136,30 @@ StatusOr<std::vector<History>> ReadHistories(Target& target, std::string_view le
     histories[i].id = HistoryId(histories[i], std::span(histories).first(i));
   }
   return histories;
+}
+
+StatusOr<std::vector<Name>> FindLogsWithoutBase(Target& target) {
+  std::set<std::string> with_base;
+  COPPICE_RETURN_IF_ERROR(target.List(FolderOf(Kind::kBase, ""), "", [&](const Name& base) {
+    with_base.insert(base.chain);
+    return true;
+  }));
+  std::vector<Name> ends;
+  std::optional<std::string> after = "";
+  const auto visit = [&](const Name& segment) {
+    if (with_base.contains(segment.chain)) {
+      after = NameBefore(Kind::kSegment, segment.chain, Index(UINT64_MAX));  // the next chain
+      return false;
+    }
+    if (!segment.has_entries()) return true;
+    if (!ends.empty() && ends.back().chain == segment.chain) ends.pop_back();
+    ends.push_back(segment);
+    return true;
+  };
+  while (const std::optional<std::string> from = std::exchange(after, std::nullopt)) {
+    COPPICE_RETURN_IF_ERROR(target.List(FolderOf(Kind::kSegment, ""), *from, visit));
+  }
+  return ends;
 }
 
 bool Goal::MayStartAt(const Name& base) const {

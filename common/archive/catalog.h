@@ -28,6 +28,10 @@ struct History {
 // learner's chains.
 StatusOr<std::vector<History>> ReadHistories(Target& target, std::string_view learner = {});
 
+// Returns the last segment with entries of each chain that has no base, and so is in no History.
+// That proves no damage: its base may be unfinished, or retention may be deleting the chain.
+StatusOr<std::vector<Name>> FindLogsWithoutBase(Target& target);
+
 // Goal says how far to follow the log. At most one member is set; none means to its end.
 struct Goal {
   Micros time = 0;        // through the last write at or before this time

@@ -161,6 +161,30 @@ TEST_F(RestoreTest, ReportsAGapWithItsReason) {
   EXPECT_EQ(coverage.stretches[1].why_after_gap, "why");
 }
 
+TEST_F(RestoreTest, FindsTheLogOfChainsWithoutABase) {
+  learner_.BeginChain();
+  const Name only_base = learner_.Base();
+  learner_.PutAndSeal(500);
+  const Name second_end = learner_.PutAndSeal(600);
+  learner_.BeginChain();
+  learner_.Base();
+  learner_.PutAndSeal(700);
+  learner_.BeginChain();
+  learner_.Seal(900);  // without entries
+  EXPECT_EQ(*FindLogsWithoutBase(target), std::vector<Name>());
+  const Name unfinished_end = learner_.PutAndSeal(1000);
+  ASSERT_TRUE(target.Delete(only_base).ok());
+  EXPECT_EQ(*FindLogsWithoutBase(target), (std::vector{second_end, unfinished_end}));
+}
+
+TEST_F(RestoreTest, EndsAStretchNoEarlierThanItBegins) {
+  learner_.Put(500);
+  learner_.BeginChain();
+  const Name base = learner_.Base();
+  learner_.Seal(450);
+  EXPECT_EQ(ReadCoverage(target, Histories()[0])->stretches.back().last, base);
+}
+
 TEST_F(RestoreTest, TellsARolledBackClusterFromTheOldOne) {
   learner_.Elect(0xa);
   learner_.PutAndSeal(500);

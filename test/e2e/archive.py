@@ -287,6 +287,31 @@ def history_says_where_the_archive_ends():
         assert re.search(rf"The archive ends at \S+ \(revision {last}\)\.\n", done.stderr), done
 
 
+def log_without_a_base_gets_a_warning():
+    with archiving.in_directory() as archive, running(archive) as cluster, tempfile.TemporaryDirectory() as folder:
+        first_base = archive.names("base/")
+        cluster.stop_cleanly()
+        shutil.rmtree(os.path.join(cluster.folder, "l1"))
+        cluster.start("l1")
+        eventually(lambda: len(archive.names("base/")) == 2)
+        archive.await_revision(revision := cluster.client("v1").put(b"k"))
+        cluster.stop_cleanly()
+        commands = ("status", "verify", f"export {folder}/backup.db")
+        assert not any("has no base" in archive.run(command).stderr for command in commands)
+        (second_base,) = set(archive.names("base/")) - set(first_base)
+        os.remove(os.path.join(archive.folder, second_base))
+        for command in commands:
+            done = archive.run(command)
+            assert done.returncode == 0 and f"(revision {revision}) has no base" in done.stderr, done
+
+
+def an_export_to_a_directory_is_refused_at_once():
+    with unpacked(FIRST_FORMAT) as (mock, archive, _):
+        download = mock.inject("stall", "GET .*/part/")
+        archive.fails(f"export {mock.folder}", "is a directory")
+        assert not download.hits
+
+
 def a_killed_export_leaves_no_scratch_directory():
     with unpacked(FIRST_FORMAT) as (mock, archive, _), tempfile.TemporaryDirectory() as scratch:
         stall, archive.variables = mock.inject("stall", "GET .*/part/"), f"TMPDIR={scratch}"
@@ -397,6 +422,7 @@ if __name__ == "__main__":
                     errors_lost_replies_and_small_pages_lose_nothing, a_redirect_is_not_followed,
                     credentials_rotate_over_tls, bad_flags_and_urls_are_refused, each_stored_format_is_read,
                     history_always_shows_authors, history_says_where_the_archive_ends,
+                    log_without_a_base_gets_a_warning, an_export_to_a_directory_is_refused_at_once,
                     a_killed_export_leaves_no_scratch_directory],
                    [seaweedfs_holds_an_archive, a_nearly_full_disk_loses_its_spool, the_spool_goes_before_a_kept_store,
                     the_log_before_a_restart_counts_towards_the_next_base])

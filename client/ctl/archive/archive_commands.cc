@@ -47,6 +47,7 @@ class ArchiveStatusCommand final : public ArchiveCommand {
   Outcome Run(Context& context, const std::vector<std::string>& arguments) override {
     if (Outcome failed = RequireSimpleOrJson(context.options)) return failed;
     if (Outcome failed = Open(arguments)) return failed;
+    if (Outcome failed = archive().WarnOfLogsWithoutBase()) return failed;
     bool whole = true;
     for (const archive::History& history : archive().histories()) {
       const auto coverage = archive::ReadCoverage(archive().target(), history);
@@ -116,10 +117,15 @@ class ArchiveExportCommand final : public ArchiveCommand {
     if (Outcome failed = CheckFlags(arguments)) return failed;
     if (Outcome failed = Open(arguments, to_stdout_ ? 1 : 2)) return failed;
     const archive::History* history = nullptr;
-    const auto fits = [this](const archive::History& each) {
-      return (goal_.time == 0 && goal_.revision == 0) || archive::Spans(each, goal_);
+    const bool wants_last = goal_.time == 0 && goal_.revision == 0;
+    const auto fits = [&](const archive::History& each) {
+      return wants_last || archive::Spans(each, goal_);
     };
     if (Outcome failed = archive().Choose(fits, history)) return failed;
+    if (wants_last) {
+      const Micros end = archive::EndTimeOf(EndOf(*history));
+      if (Outcome failed = archive().WarnOfLogsWithoutBase(end)) return failed;
+    }
     // The file is created first, so that a wrong path fails before the replay.
     const std::string path = to_stdout_ ? "standard output" : arguments.back();
     const Status saved =
@@ -195,6 +201,7 @@ class ArchiveVerifyCommand final : public ArchiveCommand {
 
   Outcome Run(Context& /*context*/, const std::vector<std::string>& arguments) override {
     if (Outcome failed = Open(arguments)) return failed;
+    if (Outcome failed = archive().WarnOfLogsWithoutBase()) return failed;
     const StatusOr<const archive::Workspace*> workspace = archive().MakeWorkspace();
     if (!workspace.ok()) return ErrorOf(workspace.status());
     bool intact = true;

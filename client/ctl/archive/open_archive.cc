@@ -72,6 +72,19 @@ Outcome OpenArchive::Choose(const std::function<bool(const archive::History&)>& 
   return {};
 }
 
+Outcome OpenArchive::WarnOfLogsWithoutBase(Micros after) {
+  const StatusOr<std::vector<archive::Name>> ends = archive::FindLogsWithoutBase(*target_);
+  if (!ends.ok()) return ErrorOf(ends.status());
+  for (const archive::Name& end : *ends) {
+    if (after != 0 && archive::EndTimeOf(end) <= after) continue;
+    fmt::print(stderr,
+               "Warning: the log in {} up to {} has no base, so it cannot be restored. Its base "
+               "is unfinished or was deleted.\n",
+               archive::FolderOf(archive::Kind::kSegment, end.chain), EndText(end));
+  }
+  return {};
+}
+
 StatusOr<const archive::Workspace*> OpenArchive::MakeWorkspace() {
   COPPICE_ASSIGN_OR_RETURN(scratch_, ScratchDirectory::Create());
   const auto open = [](const std::string& path) { return mvcc::OpenRocksDb(path); };

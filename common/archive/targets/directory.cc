@@ -71,6 +71,7 @@ StatusOr<bool> DirectoryTarget::Walk(const std::string& folder, const std::strin
   std::ranges::sort(*names);
   for (const std::string& name : *names) {
     if (!has_objects) {
+      if (name < after && !after.starts_with(name)) continue;
       COPPICE_ASSIGN_OR_RETURN(const bool more, Walk(name, after, visit));
       if (!more) return false;
     } else if (name > after) {
