@@ -25,7 +25,7 @@ bool DecodeUse(std::string_view bytes, PrefixUse& out) {
   const bool valid = ForEachNumber(bytes, [&out](std::uint32_t field, std::uint64_t value) {
     if (field == 1) out.slot = value - 1;
     if (field == 2) out.holders = value;
-    if (field == 3) out.named.emplace_back(value);
+    if (field == 3 && value != 0) out.named.emplace_back(value);
     if (field == 4) out.local_reads = value;
     if (field == 5) out.fallback_reads = value;
     return out.named.size() <= kHoldersNamedMax;

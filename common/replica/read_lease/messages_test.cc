@@ -46,6 +46,13 @@ TEST(ReadLeaseFrames, ARequestBeyondALimitIsMalformed) {
   EXPECT_FALSE(accepted({PrefixUse{0, 9, std::vector(9, NodeId(1))}}));
 }
 
+TEST(ReadLeaseFrames, AHolderWithTheIdZeroIsSkipped) {
+  const std::string_view holders_0_and_9("\x1a\x06\x08\x01\x18\x00\x18\x09", 8);
+  ToGrantor decoded;
+  ASSERT_TRUE(DecodeReadLease(io::FrameType::kReadLeaseRequest, holders_0_and_9, decoded));
+  EXPECT_EQ(std::get<ReadLeaseRequest>(decoded).wanted.at(0).named, std::vector{NodeId(9)});
+}
+
 TEST(ReadLeaseFrames, AGrantBeyondALimitIsMalformed) {
   using Item = ReadLeaseGrant::Item;
   const auto accepted = [](std::size_t count, const Item& item) {
