@@ -35,7 +35,8 @@ class OpenArchive {
   // Finds the only history, or the only one that fits. Otherwise it fails with a list.
   Outcome Choose(const std::function<bool(const archive::History&)>& fits,
                  const archive::History*& chosen) const;
-  // Warns of each log that has no base and ends later than `after`.
+  // Warns on standard error of each chain that has a log but no base. If `after` is not 0, it
+  // leaves out those that end by that time. It fails only if the archive cannot be listed.
   Outcome WarnOfLogsWithoutBase(Micros after = 0);
   // Creates the scratch directory. A replay must end before this object does.
   StatusOr<const archive::Workspace*> MakeWorkspace();
