@@ -1,9 +1,9 @@
 // Bytes on the peer port: packets, frames, Hellos with and without a secret, and what lies in the
 // frames of each class, to a real connection over a pair of sockets; and answers to a process that
 // forwards requests over it (asker.h). Whatever comes, what we send
-// is whole packets of whole frames that begin with our Hello; nothing is handed on before both
-// Hellos were right; a decoder's result written out is read as the same; and a connection ends
-// once.
+// is whole packets of whole frames that begin with our Hello, or one line of text for a TLS
+// handshake; nothing is handed on before both Hellos were right; a decoder's result written out is
+// read as the same; and a connection ends once.
 
 #include <sys/socket.h>
 #include <unistd.h>
@@ -40,6 +40,7 @@ using io::FrameType;
 
 constexpr int kStepsMax = 60;
 constexpr std::string_view kSecret = "a secret";
+constexpr std::string_view kAnswerToTls = "this peer port does not speak TLS\n";
 
 // The stranger's end of the connection, and the check of all that comes out of ours.
 class World {
@@ -178,6 +179,10 @@ class World {
     char buffer[65536];
     for (ssize_t size = 0; (size = ::recv(theirs_, buffer, sizeof(buffer), 0)) > 0;) {
       out_.append(buffer, static_cast<std::size_t>(size));
+    }
+    if (out_ == kAnswerToTls) {
+      COPPICE_CHECK(!dialer_ && !greeted_ && !ready_, "it is all that such a stranger gets");
+      return;
     }
     std::string_view rest = out_;
     std::string_view frames;
