@@ -20,6 +20,8 @@ constexpr double kHelpPoints = 10;
 bool MayServe(const Backend& backend, const Want& want) {
   if (!backend.present() || backend.revision() < want.own_revision) return false;
   if (backend.state.ready) return true;
+  if (backend.state.attached && backend.leads() && backend.state.has_state && !backend.silent)
+    return true;
   if (backend.state.revision < want.min_revision) return false;
   if (backend.staleness() < 0)
     return backend.state.has_state && want.mode == ReadMode::kSerializable;

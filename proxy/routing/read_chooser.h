@@ -26,7 +26,9 @@ struct Want {
 };
 
 // A ready backend may get any read, which waits there for its ReadIndex round. One that is not
-// ready gets only the reads whose consistency it already meets.
+// ready gets only the reads whose consistency it already meets. The leader of an attached cluster
+// gets all: a slow etcd makes every node unready, and a read that waited for readiness would then
+// wait for a second slow round.
 bool MayServe(const Backend& backend, const Want& want);
 
 // ReadChooser picks the backend for a read (ADR 0018). It gives each backend a weight, and takes

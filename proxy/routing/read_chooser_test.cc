@@ -186,6 +186,28 @@ TEST_F(RoutingTest, OneThatFellSilentGetsNothingWhileAnotherSpeaks) {
   EXPECT_EQ(Read(Linearizable()), voter);
 }
 
+TEST_F(RoutingTest, WhileASlowEtcdLeavesAllUnreadyReadsWaitAtTheLeader) {
+  const BackendId leader = Voter(1);
+  const BackendId learner = Learner(9);
+  for (const BackendId id : {leader, Voter(2), learner}) {
+    NodeState state = State(id);
+    state.ready = false;
+    state.has_state = true;
+    state.staleness = 6 * kSecond;
+    Say(id, state);
+  }
+  EXPECT_EQ(Read(Linearizable()), std::nullopt) << "it is not attached";
+  table[leader].state.attached = table[learner].state.attached = true;
+  EXPECT_EQ(Read(Linearizable()), leader);
+  EXPECT_EQ(Read(Bounded(kSecond)), leader);
+  EXPECT_EQ(Read(Serializable()), learner);
+  table[leader].state.has_state = false;
+  EXPECT_EQ(Read(Linearizable()), std::nullopt) << "it loads a snapshot of etcd";
+  table[leader].state.has_state = true;
+  NextTurn(2 * BackendTable::kSilenceMax);
+  EXPECT_EQ(Read(Linearizable()), std::nullopt) << "it is silent";
+}
+
 TEST_F(RoutingTest, WithoutAQuorumABackupGoesToTheNodeThatHasAppliedMost) {
   const auto restarted = [&](BackendId backend, std::uint64_t applied) {
     NodeState state = State(backend);
