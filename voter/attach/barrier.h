@@ -34,6 +34,7 @@ class Barrier {
   void Ask(Done done);
   void Step();
   Time NextDeadline() const;
+  bool has_mark() const { return newest_.revision != 0; }
   const Mark& newest() const { return newest_; }
   // The compaction before the newest one, if this connection has seen it superseded; else 0.
   Revision previous_compaction() const { return previous_compaction_; }

@@ -83,6 +83,8 @@ void Follower::BeginSession() {
   Session& session = session_.emplace(context_, options_, store_, own_cluster_, connection);
   if (connection.ping.works && context_.replica.mode() != mvcc::AttachMode::kNone) {
     session.users.PollEarly();
+  } else {
+    asks_early_ = false;
   }
 }
 
@@ -123,7 +125,7 @@ void Follower::StepSession(Session& session) {
     if (replica.mode() != mvcc::AttachMode::kNone) session.monitor.Step(log_);
     if (session.inspector.TakeAlarmHint()) session.fence.ClearAborted();
     if (session.relays()) relayed_at_ = context_.now;
-    if (!session.copier && session.relays() && session.inspector.has_mark() &&
+    if (!session.copier && session.relays() && session.barrier.has_mark() &&
         context_.now >= copy_at_) {
       session.copier.emplace(context_, session.calls, session.barrier, store_, options_.limits);
     }
@@ -132,8 +134,10 @@ void Follower::StepSession(Session& session) {
     const bool may_copy = session.users.fresh() && replica.memory_shortage.empty();
     session.copier->Step(log_, may_copy);
   }
-  if (session.relays() && replica.mode() != mvcc::AttachMode::kLoading)
-    rounds_.Ask(session.barrier, session.fence);
+  if (replica.mode() != mvcc::AttachMode::kLoading) {
+    if (session.relays() || asks_early_) rounds_.AskBarrier(session.barrier);
+    if (session.relays()) rounds_.AskFence(session.fence);
+  }
   session.barrier.Step();
   if (!session.usable() || !session.copier->caught_up()) {
     if (std::exchange(healthy_since_, kNever) != kNever) unhealthy_since_ = context_.now;
@@ -171,6 +175,7 @@ void Follower::EndSession() {
   if (attached && std::exchange(logged_[session.endpoint], why) != why) {
     COPPICE_LOG(kWarn, "attach: cannot follow {}", why);
   }
+  asks_early_ = healthy_since_ != kNever;
   if (healthy_since_ != kNever) {
     if (context_.now - healthy_since_ >= kSettledAfter) failures_ = 0;
     unhealthy_since_ = context_.now;
@@ -185,9 +190,9 @@ void Follower::EndSession() {
   next_endpoint_ =
       faster != nullptr ? faster->endpoint : (session.endpoint + 1) % options_.endpoints.size();
   const bool hung = connections_.Overtaken(session.connection, kHungAfter);
+  rounds_.ConnectionEnded(session.check.passed());
   DropSession();
   if (hung) relay_.WithdrawRenewals();
-  rounds_.ConnectionEnded();
   cutover_.ConnectionEnded(why);
   AnswerSurveys({});
 }

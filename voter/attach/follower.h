@@ -83,6 +83,9 @@ class Follower {
   std::size_t failures_ = 0;  // of sessions, since one was healthy for a while
   std::size_t foreign_ = 0;   // sessions in a row that found another cluster
   bool cut_off_ = false;
+  // The session sends barriers while its member is still being checked. Only one that follows a
+  // healthy session does, because a restored etcd can fail a barrier before the check has decided.
+  bool asks_early_ = false;
   int failed_loads_ = 0;
   std::uint64_t loads_before_ = 0;   // the session
   std::vector<std::string> logged_;  // the last failure of each endpoint

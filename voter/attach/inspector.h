@@ -22,8 +22,6 @@ class Inspector {
             const MemberCheck& member)
       : context_(context), calls_(calls), barrier_(barrier), store_(store), member_(member) {}
 
-  // Whether its first barrier has returned.
-  bool has_mark() const { return has_mark_; }
   // The first error in etcd's last periodic status, such as an alarm; empty if it had none.
   const std::string& error() const { return error_; }
   // Returns true once after each periodic status that reports an error, such as an alarm.

@@ -21,12 +21,11 @@ void Rounds::Take(const Input& input) {
   }
 }
 
-void Rounds::Ask(Barrier& barrier, Fence& fence) {
+void Rounds::AskBarrier(Barrier& barrier) {
   bool any = false;
   for (Held& held : held_) {
     if (held.barrier != 0 || held.mark) continue;
     held.barrier = barriers_ + 1;
-    fence.ClearAt(held.arrived);
     any = true;
   }
   if (!any) return;
@@ -37,8 +36,16 @@ void Rounds::Ask(Barrier& barrier, Fence& fence) {
   });
 }
 
-void Rounds::ConnectionEnded() {
-  for (Held& held : held_) held.barrier = 0;
+// A check that covers the newest round covers all.
+void Rounds::AskFence(Fence& fence) const {
+  if (!held_.empty()) fence.ClearAt(held_.back().arrived);
+}
+
+void Rounds::ConnectionEnded(bool verified) {
+  for (Held& held : held_) {
+    if (!verified && held.barrier != 0) held.mark.reset();
+    held.barrier = 0;
+  }
 }
 
 // After the cutover the log has everything. In a diverged cluster the reads are refused.

@@ -16,9 +16,11 @@ class Rounds {
   explicit Rounds(Context& context) : context_(context) {}
 
   void Take(const Input& input);
-  // Asks for the barriers and fence checks that are missing.
-  void Ask(Barrier& barrier, Fence& fence);
-  void ConnectionEnded();
+  // These ask for the barriers and fence checks that are missing.
+  void AskBarrier(Barrier& barrier);
+  void AskFence(Fence& fence) const;
+  // Unless its member was `verified`, the marks that it gave are dropped.
+  void ConnectionEnded(bool verified);
   // `serving`: the store and its rules may be read as etcd's.
   void Release(Fence* fence, bool serving);
 
