@@ -168,7 +168,7 @@ void TrueHistory::Acknowledged(const mvcc::Command& command, Revision revision,
 }
 
 void TrueHistory::Relayed(std::int64_t lease, Revision revision) {
-  leases_[lease].relayed_at = now();
+  leases_[lease].relayed_at.push_back(now());
   if (restored_at_ != kNever) restored_revision_ = std::max(restored_revision_, revision);
 }
 
@@ -183,8 +183,10 @@ void TrueHistory::Renewed(std::int64_t lease, Time sent, std::int64_t ttl) {
   if (life.ended_at < sent) return Violated("E2", fmt::format("lease {} lives again", lease));
   const Micros lives = ttl * kSecond * 100 / (100 + kSkew);
   life.promised = std::max(life.promised, sent + lives);
-  if (life.relayed_at > sent && now() - life.relayed_at < kRelayMax) {
-    life.promised_if_own = life.relayed_at - kRelayMax + lives;
+  // Later responses may be to hedged copies, which arrive while the voter holds the first.
+  const auto first = std::ranges::upper_bound(life.relayed_at, sent);
+  if (first != life.relayed_at.end() && now() - *first < kRelayMax) {
+    life.promised_if_own = *first - kRelayMax + lives;
   }
   CheckLease(lease);
 }

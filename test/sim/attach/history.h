@@ -83,9 +83,9 @@ class TrueHistory {
     std::string body;
   };
   struct LeaseLife {
-    Time promised = 0;         // until when it lives, counted from a request
-    Time promised_if_own = 0;  // ...or from etcd's answer, if the cluster itself expires it
-    Time relayed_at = 0;
+    Time promised = 0;             // until when it lives, counted from a request
+    Time promised_if_own = 0;      // ...or from etcd's answer, if the cluster itself expires it
+    std::vector<Time> relayed_at;  // when each of etcd's responses to a keep-alive reached a voter
     Time ended_at = kNever;
     bool expired = false;
     bool ended_own = false;
