@@ -21,7 +21,8 @@ Want WantOf(api::Route route, const api::Request& request, bool read) {
       .mode = WithoutLease(asked.mode),  // it may need a ReadIndex round
       .max_staleness = asked.max_staleness.value_or(-1),
       .min_revision = asked.min_revision,
-      .backup = route == api::Route::kBackup};
+      .backup = route == api::Route::kBackup,
+      .require_leader = asked.require_leader};
 }
 
 Micros HurriedWait(const Want& want) {

@@ -15,13 +15,18 @@ constexpr Micros kNarrowInterval = kSecond;
 // The next tier's weight rises from 0 to 1 over the last points before Backend::busy_percent.
 constexpr double kHelpPoints = 10;
 
+// A slow etcd makes every node unready, and a read that waited for readiness would then wait for a
+// second slow round. A read that requires a leader stays at the proxy, which refuses it sooner.
+bool MayWaitForEtcd(const Backend& backend, const Want& want) {
+  return backend.state.attached && backend.leads() && backend.state.has_state && !backend.silent &&
+         !want.require_leader;
+}
+
 }  // namespace
 
 bool MayServe(const Backend& backend, const Want& want) {
   if (!backend.present() || backend.revision() < want.own_revision) return false;
-  if (backend.state.ready) return true;
-  if (backend.state.attached && backend.leads() && backend.state.has_state && !backend.silent)
-    return true;
+  if (backend.state.ready || MayWaitForEtcd(backend, want)) return true;
   if (backend.state.revision < want.min_revision) return false;
   if (backend.staleness() < 0)
     return backend.state.has_state && want.mode == ReadMode::kSerializable;

@@ -23,12 +23,12 @@ struct Want {
   bool costly = false;         // a read, as ReadCosts predicts
   Revision own_revision = 0;   // only a node that is known to have it
   Revision seen_revision = 0;  // preferably no node that is behind and lacks it
+  bool require_leader = false;
 };
 
 // A ready backend may get any read, which waits there for its ReadIndex round. One that is not
-// ready gets only the reads whose consistency it already meets. The leader of an attached cluster
-// gets all: a slow etcd makes every node unready, and a read that waited for readiness would then
-// wait for a second slow round.
+// ready gets only the reads whose consistency it already meets, or those that can wait at the
+// leader of an attached cluster.
 bool MayServe(const Backend& backend, const Want& want);
 
 // ReadChooser picks the backend for a read (ADR 0018). It gives each backend a weight, and takes

@@ -201,6 +201,7 @@ TEST_F(RoutingTest, WhileASlowEtcdLeavesAllUnreadyReadsWaitAtTheLeader) {
   EXPECT_EQ(Read(Linearizable()), leader);
   EXPECT_EQ(Read(Bounded(kSecond)), leader);
   EXPECT_EQ(Read(Serializable()), learner);
+  EXPECT_EQ(Read({.require_leader = true}), std::nullopt);
   table[leader].state.has_state = false;
   EXPECT_EQ(Read(Linearizable()), std::nullopt) << "it loads a snapshot of etcd";
   table[leader].state.has_state = true;
