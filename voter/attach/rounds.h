@@ -19,7 +19,7 @@ class Rounds {
   // These ask for the barriers and fence checks that are missing.
   void AskBarrier(Barrier& barrier);
   void AskFence(Fence& fence) const;
-  // Unless its member was `verified`, the marks that it gave are dropped.
+  // Unless the session's member was `verified`, the marks that it gave are dropped.
   void ConnectionEnded(bool verified);
   // `serving`: the store and its rules may be read as etcd's.
   void Release(Fence* fence, bool serving);
