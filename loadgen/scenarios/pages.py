@@ -50,6 +50,7 @@ CAUSES = {"watch-now": "It waits for a ReadIndex round, unless the listener has 
           "far-reader": "It waits for the lease's distant holder.",
           "attach-reads": "Each ReadIndex round asks etcd too.",
           **dict.fromkeys(("attach-delay", "attach-lag"), "Events pass through both clusters."),
+          "attach-load": "Coppice copies 1 GB from etcd meanwhile, on the same disk and cores.",
           "attach-cutover": "Writes pause once, and none fails. etcd's figure is without a cutover."}
 
 

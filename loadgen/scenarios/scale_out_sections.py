@@ -39,9 +39,10 @@ def rates_in(report: Json) -> list[Figure]:
 
 
 def cores_conditions(report: Json) -> str:
-    args = report["args"]
-    return (f"at most {args['keys']:,} keys" + ", stores in memory" * emulated(report) + ", no compaction"
-            + ", and a build without the packages' profile-guided optimization" * (not report.get("optimized")))
+    conditions = [f"at most {report['args']['keys']:,} keys", *["stores in memory"] * emulated(report), "no compaction"]
+    if not report.get("optimized"):
+        conditions.append("a build without the packages' profile-guided optimization")
+    return f"{', '.join(conditions[:-1])} and {conditions[-1]}"
 
 
 def cluster_rate(report: Json | None) -> str:
