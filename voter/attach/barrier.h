@@ -34,6 +34,7 @@ class Barrier {
   void Ask(Done done);
   void Step();
   Time NextDeadline() const;
+  // Whether any barrier has returned. That may be before the member has passed its check.
   bool has_mark() const { return newest_.revision != 0; }
   const Mark& newest() const { return newest_; }
   // The compaction before the newest one, if this connection has seen it superseded; else 0.

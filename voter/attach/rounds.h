@@ -21,7 +21,8 @@ class Rounds {
   void AskFence(Fence& fence) const;
   // Unless the session's member was `verified`, the marks that it gave are dropped.
   void ConnectionEnded(bool verified);
-  // `serving`: the store and its rules may be read as etcd's.
+  // `serving`: the session's member has passed its check, so its marks count, and the store and its
+  // rules may be read as etcd's.
   void Release(Fence* fence, bool serving);
 
  private:
