@@ -7,7 +7,7 @@
 namespace coppice {
 
 // Our own release.
-constexpr std::string_view kVersion = "0.16.0";
+constexpr std::string_view kVersion = "0.17.0";
 // The etcd whose behaviour this is. Clients switch features by it: kube-apiserver its progress
 // requests.
 constexpr std::string_view kEtcdVersion = "3.7.0";
@@ -30,7 +30,7 @@ constexpr MinorVersion kHealthVersion = 9;         // voters report their health
 constexpr MinorVersion kCheapDeletesVersion = 15;  // a smaller memory reserve for deletes
 constexpr MinorVersion kFleetVersion = 16;  // messages whose size is independent of the fleet
 constexpr MinorVersion kStampsVersion = 16;
-constexpr MinorVersion kOwnVersion = 16;
+constexpr MinorVersion kOwnVersion = 17;
 
 // Returns "0.N", or "unknown".
 std::string VersionName(MinorVersion version);
