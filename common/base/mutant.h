@@ -111,6 +111,10 @@ enum class Mutant : std::uint8_t {
   kExportWholeSegment,     // an export at a time applies all of the segment that has that time
   kExportPastEnd,          // ...or takes a chain that ends before its goal
   kResumeAnyChain,         // a restarted learner continues its chain with another history
+  kSlowVoterUncounted,     // a voter that applies slowly stops acknowledging entries
+  kReleaseReadsLocally,    // Unlock and Resign wait until their own node has applied the key
+  kNewestLoginFirst,       // logins that have waited long go behind newer ones
+  kStartCanceledCall,      // a LeaseRevoke starts although its client has canceled it
   kEnd,
 };
 
