@@ -35,14 +35,11 @@ void CommittedLog::Take(const voter::Voter& voter, Time now) {
 
 void CommittedLog::TakeVersion(const Entry& entry) {
   if (replica::VersionDelta delta; replica::DecodeVersionDelta(entry.payload(), delta)) {
-    COPPICE_CHECK(complete_version_.term == entry.term(), "a term's first record is complete");
+    COPPICE_CHECK(version_term_ == entry.term(), "a term's first record is complete");
     coverage_.Add("version-deltas");
   } else if (replica::ClusterVersion record;
              replica::DecodeClusterVersion(entry.payload(), record)) {
-    if (record.term == complete_version_.term && record.HasReleaseBefore(kFleetVersion)) {
-      coverage_.Add("version-records-for-older-nodes");
-    }
-    complete_version_ = std::move(record);
+    version_term_ = record.term;
   }
 }
 

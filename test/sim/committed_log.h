@@ -24,8 +24,6 @@ class CommittedLog {
   // As of the last entry; nobody before the first one.
   const replica::Membership& members() const { return members_; }
   bool members_changed() const { return changed_; }  // since the cluster began
-  // The last complete record, which is all that a release before kFleetVersion knows.
-  const replica::ClusterVersion& complete_version() const { return complete_version_; }
 
  private:
   void MembersChanged(const replica::Membership& next);
@@ -35,7 +33,7 @@ class CommittedLog {
   std::vector<EntryPtr> entries_;
   std::vector<Time> committed_at_;
   replica::Membership members_;
-  replica::ClusterVersion complete_version_;
+  Term version_term_;  // of the last complete version record
   bool changed_ = false;
 };
 

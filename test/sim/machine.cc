@@ -319,7 +319,6 @@ void Machine::StartProxy() {
   options.event_limits = plan_.tuning.event_limits;
   if (options.event_limits) options.event_limits->reserved = options.watch_buffer_bytes;
   options.connections = plan_.connections;
-  if (plan_.older_registries && host_ % 2 == 0) options.connections.proxies_max = SIZE_MAX;
   proxy_ = std::make_unique<proxy::Proxy>(options, *process_, std::exchange(follow_, {}));
   proxy_->Start();
   OpenPort();

@@ -169,7 +169,6 @@ void DrawConnections(Plan& plan) {
   if (Rng fleet(Mix64(plan.seed), kConnections); fleet.Chance(0.4)) {
     plan.connections.proxies_max = fleet.Below(2);
     plan.tuning.crowd_connections = 0;
-    plan.older_registries = fleet.Chance(0.4);
   }
   if (few_learners) return;
   plan.connections.all_max = 1;
@@ -181,7 +180,6 @@ void DrawConnections(Plan& plan) {
 // In a third of the worlds, one or two learners are all that a node should feed.
 void DrawFleet(Plan& plan) {
   Rng rng(plan.seed, kFleet);
-  plan.older_learners = rng.Chance(0.25);
   if (rng.Chance(0.33)) plan.relay_fan_out = rng.Chance(0.7) ? 1 : 2;
 }
 

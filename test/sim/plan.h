@@ -72,8 +72,6 @@ struct Plan {
   Micros hesitation_max = 200;
   node::Tuning tuning;
   proxy::ConnectionPlanOptions connections;
-  bool older_registries = false;  // half of the processes know only complete copies, as 0.15
-  bool older_learners = false;    // half of the learners' starts announce release 0.15
   std::int64_t relay_fan_out = replica::kRelayFanOut;
   std::uint64_t wal_segment_bytes = 256U << 10;
   std::size_t raft_window_bytes = 64U << 10;

@@ -40,10 +40,6 @@ struct Fabric {
   std::function<void(HostId from, NodeId to)> recall_sent{};
   Traffic* traffic = nullptr;  // null: nobody counts
   Streams* streams = nullptr;  // null: their lifetimes are not checked
-  // Half of the proxies and their backends take each other for the release before kFleetVersion.
-  bool older_proxies = false;
-  bool older_registries = false;  // as in Plan
-  bool older_learners = false;    // likewise
 };
 
 // One event loop of a simulated process: its input, and when it turns.

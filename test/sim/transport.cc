@@ -6,7 +6,6 @@
 #include <optional>
 #include <utility>
 
-#include "common/auth/rules_wire.h"
 #include "common/base/check.h"
 #include "common/io/transport/frame_writer.h"
 #include "common/replica/replica_wire.h"
@@ -54,7 +53,7 @@ void CountFrame(Coverage& coverage, const io::Frame& frame) {
     case Type::kWatchCanceled:
       return coverage.Add("watches-upstream-canceled");
     case Type::kAuthRules:
-      return coverage.Add(auth::IsRulesDelta(frame.payload) ? "rules-deltas" : "rules-tables");
+      return coverage.Add("rules-updates");
     case Type::kRegistry:
       return coverage.Add("registry-changes");
     case Type::kRegistryFollow: {
@@ -75,14 +74,6 @@ void CountFrame(Coverage& coverage, const io::Frame& frame) {
     default:
       return;
   }
-}
-
-// Half of the nodes report like a release that has no partial copies of the registry.
-std::string AsOfOlderRegistry(std::string_view status) {
-  replica::NodeState state;
-  COPPICE_CHECK(replica::DecodeNodeState(status, state));
-  if (Mix64(state.id.value()) % 2 == 0) state.registry_sent = state.proxies = 0;
-  return replica::EncodeNodeState(state);
 }
 
 }  // namespace
@@ -280,10 +271,6 @@ class SimConnection final : public io::Connection,
         if (frame.type == io::FrameType::kRaft && process().fabric().raft_taken) {
           process().fabric().raft_taken(process(), NodeId(peer_.node_id), frame.payload);
         }
-        std::string older;
-        if (frame.type == io::FrameType::kNodeState && process().fabric().older_registries) {
-          frame.payload = older = AsOfOlderRegistry(frame.payload);
-        }
         handler_->OnFrame(*this, frame);
       } else {
         HandleHello(frame);
@@ -301,7 +288,6 @@ class SimConnection final : public io::Connection,
     if (const std::string refusal = io::RefusalOf(options_.hello, peer_); !refusal.empty()) {
       return Close(MakeStatus(StatusCode::kFailedPrecondition, refusal));
     }
-    if (IsOlderProxy()) peer_.version = kFleetVersion - 1;
     if (acceptor_) {
       class_ = peer_.connection_class;
       SendHello();
@@ -310,19 +296,9 @@ class SimConnection final : public io::Connection,
     state_ = State::kReady;
     if (on_ready) on_ready();
   }
-  bool IsOlderProxy() {
-    return process().fabric().older_proxies && options_.hello.role == NodeRole::kProxy &&
-           process().host_id() % 2 == 0;
-  }
-  // Each start draws again, so a restart can be an upgrade or a rollback.
-  bool IsOlderLearner() {
-    return process().fabric().older_learners && options_.hello.role == NodeRole::kLearner &&
-           options_.hello.boot_nonce % 2 == 0;
-  }
   void SendHello() {
     io::Hello hello = options_.hello;
     hello.connection_class = class_;
-    if (IsOlderProxy() || IsOlderLearner()) hello.version = kFleetVersion - 1;
     std::string bytes;
     io::PutHello(bytes, hello);
     io::Frame frame;

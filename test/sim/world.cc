@@ -38,9 +38,6 @@ World::World(const Plan& plan, const RunOptions& options)
       log_(coverage_),
       snapshots_(*this),
       volume_loss_(*this) {
-  fabric_.older_proxies = plan.auth.on && plan.seed % 3 == 0;
-  fabric_.older_registries = plan_.older_registries;
-  fabric_.older_learners = plan_.older_learners;
   fabric_.raft_sent = [this](const std::string& from, NodeId to, std::string_view message) {
     durability_.Sent(from, to, message);
     elections_.Sent(message);

@@ -37,8 +37,7 @@ std::string RegistriesDiffer(World& world) {
   return {};
 }
 
-// The record lists exactly the members. It is the same in every store, and also for a learner that
-// skips deltas.
+// The record lists exactly the members. It is the same in every store.
 std::string VersionsDiffer(World& world) {
   const replica::ClusterVersion* first = nullptr;
   for (std::size_t i = 0; i < world.machines(); ++i) {
@@ -52,10 +51,6 @@ std::string VersionsDiffer(World& world) {
     if (record.nodes.size() != facts.members->size()) return "the version record is out of date";
     for (const replica::Registration& member : *facts.members) {
       if (!record.Find(member.id)) return "the version record lacks " + member.name;
-      if (member.role == NodeRole::kLearner && record.Of(member.id) == kFleetVersion - 1 &&
-          record.nodes != world.log().complete_version().nodes) {
-        return member.name + " runs an older release, and has missed a version delta";
-      }
     }
   }
   return {};
