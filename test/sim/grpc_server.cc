@@ -48,7 +48,7 @@ class GrpcPort::ServerCall final : public rpc::Call {
   rpc::CallId id() const override { return {number_, 1}; }
   const rpc::Metadata& metadata() const override { return metadata_; }
   Time deadline() const override { return due_; }
-  int listener() const override { return 0; }
+  int listener() const override;
   OwnRevisions* own_revisions() override;
   void Write(std::span<const std::string_view> pieces) override;
   void BeginParts(std::size_t total) override;
@@ -96,8 +96,8 @@ class GrpcPort::Channel final : public SocketHandler,
                                 private io::TurnTask,
                                 public std::enable_shared_from_this<Channel> {
  public:
-  Channel(GrpcPort& port, const Target& target, std::uint64_t flow)
-      : port_(port), target_(target), flow_(flow) {}
+  Channel(GrpcPort& port, const Target& target, std::uint64_t flow, int listener)
+      : port_(port), target_(target), flow_(flow), listener_(listener) {}
   ~Channel() override {
     if (target_.slot->alive()) target_.slot->loop().Forget(*this);
   }
@@ -211,6 +211,7 @@ class GrpcPort::Channel final : public SocketHandler,
   GrpcPort& port_;
   const Target target_;
   const std::uint64_t flow_;
+  const int listener_;
   OwnRevisions own_revisions_;
   bool closed_ = false;
   std::string out_;
@@ -231,6 +232,10 @@ GrpcPort::ServerCall::ServerCall(Channel& channel, std::uint32_t number, std::st
                       !metadata_.values[api::kMaxStalenessKey].empty() ||
                       !metadata_.values[api::kMinRevisionKey].empty();
   if (timeout > 0) due_ = channel_.loop().Refresh() + timeout;
+}
+
+int GrpcPort::ServerCall::listener() const {
+  return channel_.listener_;
 }
 
 OwnRevisions* GrpcPort::ServerCall::own_revisions() {
@@ -339,14 +344,18 @@ void GrpcPort::ServerCall::Over() {
 }
 
 GrpcPort::GrpcPort(Process& process, std::uint16_t port, std::vector<Target> targets)
-    : targets_(std::move(targets)) {
-  process.fabric().network.Listen(process.host_id(), port,
-                                  [this](std::uint64_t flow) -> SocketHandler* {
-                                    const Target& target = targets_[next_++ % targets_.size()];
-                                    auto channel = std::make_shared<Channel>(*this, target, flow);
-                                    channels_.emplace(flow, channel);
-                                    return channel.get();
-                                  });
+    : process_(process), targets_(std::move(targets)) {
+  Listen(port, /*listener=*/0);
+}
+
+void GrpcPort::Listen(std::uint16_t port, int listener) {
+  const auto accept = [this, listener](std::uint64_t flow) -> SocketHandler* {
+    const Target& target = targets_[next_++ % targets_.size()];
+    auto channel = std::make_shared<Channel>(*this, target, flow, listener);
+    channels_.emplace(flow, channel);
+    return channel.get();
+  };
+  process_.fabric().network.Listen(process_.host_id(), port, accept);
 }
 
 // The process is at its end: its handlers are told, while they live.

@@ -51,12 +51,15 @@ class GrpcPort {
   ~GrpcPort();
   GrpcPort(const GrpcPort&) = delete;
   GrpcPort& operator=(const GrpcPort&) = delete;
+  // A further port, whose calls have this rpc::Call::listener().
+  void Listen(std::uint16_t port, int listener);
   std::size_t connections() const { return channels_.size(); }
 
  private:
   class Channel;
   class ServerCall;
 
+  Process& process_;
   const std::vector<Target> targets_;
   std::size_t next_ = 0;
   std::map<std::uint64_t, std::shared_ptr<Channel>> channels_;

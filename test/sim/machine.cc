@@ -12,6 +12,7 @@
 #include "common/node/testing/memory_files.h"
 #include "learner/affiliation_file.h"
 #include "learner/identity_file.h"
+#include "test/sim/metric_coverage.h"
 
 namespace coppice::sim {
 namespace {
@@ -22,35 +23,16 @@ api::Url PeerUrl(const std::string& host) {
   return {host, kPeerPort};
 }
 
-std::uint64_t IncarnationOf(HostId host, std::uint64_t starts) {
-  return static_cast<std::uint64_t>(host) << 16 | starts;
+api::ListenUrl NamespaceUrl(const std::string& host) {
+  const auto urls = api::ParseListenUrls(
+      "--listen-client-urls",
+      fmt::format("http://{}:{}?namespace={}", host, kNamespacePort, kNamespace));
+  COPPICE_CHECK(urls.ok());
+  return urls->front();
 }
 
-// Coverage lines, and the metrics of a proxy that count them.
-constexpr std::pair<const char*, const char*> kProxyCounters[] = {
-    {"reads-coalesced-by-a-proxy", "coppice_proxy_coalesced_total"},
-    {"reads-spilled", "coppice_proxy_spilled_total"},
-    {"reads-came-back", "coppice_proxy_came_back_total"},
-    {"reads-held-by-a-proxy", "coppice_proxy_held_total"},
-    {"reads-hedged", "coppice_proxy_hedged_total"},
-    {"hedges-won", "coppice_proxy_hedges_won_total"},
-    {"backends-ejected", "coppice_proxy_ejections_total"},
-    {"backends-readmitted", "coppice_proxy_readmissions_total"},
-    {"requests-retried-by-a-proxy", "coppice_proxy_retried_total"},
-    {"learners-dialed-for-watches", "coppice_proxy_watch_dials_total"},
-    {"learners-let-go", "coppice_proxy_let_go_total"},
-    {"outcomes-unknown-to-a-proxy", "coppice_proxy_outcome_unknown_total"},
-};
-
-void CountProxy(proxy::Proxy& proxy, Coverage& coverage) {
-  for (const auto& [line, metric] : kProxyCounters)
-    coverage.Add(line, proxy.metrics().Total(metric));
-  coverage.Add(
-      "events-paused-by-a-proxy",
-      static_cast<std::uint64_t>(proxy.metrics().Gauge("coppice_watch_memory_pauses_total")));
-  for (int i = 0; i < proxy.runtime().io_count(); ++i) {
-    coverage.Add("joined-a-wider-subscription", proxy.loop(i).watches().feeds().joined());
-  }
+std::uint64_t IncarnationOf(HostId host, std::uint64_t starts) {
+  return static_cast<std::uint64_t>(host) << 16 | starts;
 }
 
 }  // namespace
@@ -89,6 +71,9 @@ process::CommonFlags Machine::Flags() const {
   flags.name = name_;
   flags.zone = names_.zone;
   flags.listen_client_urls = {{{name_, kClientPort}, {}}};
+  if (plan_.lasting.on) flags.listen_client_urls.push_back(NamespaceUrl(name_));
+  flags.memory.flags.limit = plan_.lasting.memory_limit;
+  flags.memory.client_bytes = plan_.lasting.client_bytes;
   flags.threads = plan_.threads;
   flags.watch_progress_interval = plan_.watch_progress_interval;
   flags.value_cache = plan_.value_cache;
@@ -97,6 +82,13 @@ process::CommonFlags Machine::Flags() const {
   // The simulated transport skips the proof.
   if (plan_.Has(FaultKind::kVolumeLoss)) flags.peer_secret = "secret";
   return flags;
+}
+
+// With a pipeline, slow apply does not hold up the core loop.
+node::Tuning Machine::Tuning() const {
+  node::Tuning tuning = plan_.tuning;
+  if (plan_.lasting.AppliesSlowly(host_)) tuning.pipeline_entries = tuning.pipeline_threads = 1;
+  return tuning;
 }
 
 process::Storage Machine::StorageOf() {
@@ -161,6 +153,7 @@ void Machine::Start() {
   options.threads = plan_.threads;
   options.hesitation = plan_.hesitation;
   options.hesitation_max = plan_.hesitation_max;
+  options.work_times = &work_times;
   process_ = std::make_unique<Process>(fabric_, clock_, std::move(options));
   process_->SetOnEnd([this] { Ended(); });
   process_->SetAfterTurn([this] {
@@ -199,7 +192,7 @@ voter::VoterOptions Machine::OptionsOfVoter() const {
   options.replace_after = plan_.replace_after;
   options.heartbeat_interval = plan_.heartbeat;
   options.election_timeout = plan_.election_timeout;
-  options.tuning = plan_.tuning;
+  options.tuning = Tuning();
   options.wal_segment_bytes = plan_.wal_segment_bytes;
   options.raft_window_bytes = plan_.raft_window_bytes;
   options.log_entries_kept = plan_.log_entries_kept;
@@ -303,7 +296,7 @@ void Machine::OpenLearner() {
   }
   options.relay_fan_out = plan_.relay_fan_out;
   options.archive = archive_options;
-  options.tuning = plan_.tuning;
+  options.tuning = Tuning();
   auto learner = learner::Learner::Open(options, *process_, StorageOf());
   if (!learner.ok()) return Refuse(learner.status());
   learner_ = *std::move(learner);
@@ -337,6 +330,7 @@ void Machine::OpenPort() {
     }
   }
   port_ = std::make_unique<GrpcPort>(*process_, kClientPort, std::move(targets));
+  if (plan_.lasting.on) port_->Listen(kNamespacePort, /*listener=*/1);
   process_->Kick();
 }
 
@@ -465,10 +459,7 @@ void Machine::Ended() {
 
 void Machine::Destroy() {
   hooks_.ending(*this);
-  if (proxy_ != nullptr) CountProxy(*proxy_, fabric_.coverage);
-  if (node::StoreTier* const tier = tier_of_store()) {
-    fabric_.coverage.Add("values-read-from-disk", tier->core().store().Values().reads);
-  }
+  CountMetrics(*this, fabric_.coverage);
   fabric_.network.StopHost(host_, false);
   process_->DropInput();
   port_.reset();

@@ -24,6 +24,7 @@ namespace coppice::sim {
 
 constexpr std::uint16_t kPeerPort = 2380;
 constexpr std::uint16_t kClientPort = 2379;
+constexpr std::uint16_t kNamespacePort = 2381;  // with kNamespace
 
 // A machine of the cluster with what outlives a process: its clock, its disk, its place in the
 // network; and the process that runs on it, if one does: the production's Voter, Learner or Proxy,
@@ -110,6 +111,9 @@ class Machine {
   bool replaces = false;
   // A voter with --rejoin that has lost its volume, until it has a vote again.
   bool rejoining = false;
+  // It is not started for now.
+  bool held_down = false;
+  WorkTimes work_times;
   // Which member it is, or was last.
   NodeId member;
   ServedRevision served;
@@ -134,6 +138,7 @@ class Machine {
   StatusOr<std::unique_ptr<mvcc::KvEngine>> OpenStore(const std::string& path);
   std::string RocksDbPath(const std::string& name);
   process::CommonFlags Flags() const;
+  node::Tuning Tuning() const;
   void Refuse(const Status& status);
   void EndIfReplaced();
   void Ended();

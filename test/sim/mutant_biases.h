@@ -316,6 +316,33 @@ inline void Locks(Plan& plan) {
   plan.lock_contenders = 3;
 }
 
+// Commits need a voter whose backlog is far above its budget.
+inline void SlowVoterInTheQuorum(Plan& plan) {
+  plan.voters = 3;
+  AddLasting(plan);
+  plan.lasting.slow_voter = 0;
+  plan.lasting.slow_learner = -1;
+  plan.lasting.apply_time = 3 * kSecond;
+  plan.lasting.memory_limit = 16U << 10;
+}
+
+// That voter never skips ahead, so it stays many seconds behind.
+inline void SlowHolderNode(Plan& plan) {
+  SlowVoterInTheQuorum(plan);
+  plan.lasting.memory_limit = plan.log_entries_kept = UINT64_MAX;
+}
+
+inline void LoginCrowd(Plan& plan) {
+  AddLasting(plan);
+  plan.auth.on = true;
+  plan.lasting.crowd = 40;
+}
+
+inline void LateRevocation(Plan& plan) {
+  AddLasting(plan);
+  plan.lasting.revokes_late = true;
+}
+
 inline void Archives(Plan& plan) {
   plan.archives = plan.snapshot_files = true;
   plan.rocksdb = false;

@@ -481,6 +481,22 @@ constexpr Planted kPlanted[] = {
      .by = "archive",
      .known = 1,
      .replace = true},
+    {.mutant = Mutant::kSlowVoterUncounted,
+     .name = "progress: a slow voter stops acknowledging entries",
+     .by = "P1-writes, P1-writes-at-a-slow-node, P1-locks, P1-campaigns",
+     .bias = SlowVoterInTheQuorum},
+    {.mutant = Mutant::kReleaseReadsLocally,
+     .name = "progress: release a lock by a read at its own node",
+     .by = "P1-releases-at-a-slow-node, P1-releases-beside-updates",
+     .bias = SlowHolderNode},
+    {.mutant = Mutant::kNewestLoginFirst,
+     .name = "progress: serve the newest login first",
+     .by = "P1-logins",
+     .bias = LoginCrowd},
+    {.mutant = Mutant::kStartCanceledCall,
+     .name = "progress: start a canceled LeaseRevoke",
+     .by = "K1-canceled",
+     .bias = LateRevocation},
 };
 static_assert(std::size(kPlanted) == static_cast<std::size_t>(Mutant::kEnd));
 

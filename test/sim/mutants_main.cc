@@ -56,7 +56,8 @@ RunResult RunPacked(std::uint64_t number) {
   options.slow_nodes = 0;
   options.pipeline = 0;
   options.read_leases = planted.read_leases ? 1 : 0;
-  options.rejoin = 0;  // unless the bias asks for it
+  options.rejoin = 0;   // unless the bias asks for it
+  options.lasting = 0;  // likewise
   options.attach = planted.attach ? 1 : 0;
   options.replace = planted.replace ? 1 : 0;
   t_bias = planted.bias;

@@ -58,6 +58,8 @@ enum Stream : std::uint64_t {
   kLocks,
   kFleet,
   kArchives,
+  kLasting,
+  kLastingParts,
 };
 
 void DrawTree(Plan& plan, double share_at_voters) {
@@ -294,6 +296,13 @@ void DrawVolumeLoss(Plan& plan, const PlanChanges& changes) {
   if (changes.rejoin < 0 ? drawn : changes.rejoin != 0) AddVolumeLoss(plan);
 }
 
+// Half of the seeds that have faults, and no operator who changes the members, get a lasting phase.
+void DrawLasting(Plan& plan, const PlanChanges& changes) {
+  const bool fits = !plan.Faultless() && plan.spare_voters == 0 && changes.read_leases <= 0;
+  const bool drawn = fits && Rng(plan.seed, kLasting).Chance(0.55);
+  if (changes.lasting < 0 ? drawn : changes.lasting != 0) AddLasting(plan);
+}
+
 }  // namespace
 
 void AddVolumeLoss(Plan& plan) {
@@ -305,6 +314,24 @@ void AddVolumeLoss(Plan& plan) {
   plan.faults[static_cast<std::size_t>(FaultKind::kVolumeLoss)] = true;
   plan.intervals[static_cast<std::size_t>(FaultKind::kVolumeLoss)] = rng.Between(2, 8) * kSecond;
   plan.replace_after = rng.Between(2, 4) * kSecond;
+}
+
+void AddLasting(Plan& plan) {
+  Rng rng(plan.seed, kLastingParts);
+  LastingPlan& lasting = plan.lasting;
+  lasting.on = true;
+  plan.spare_voters = 0;
+  plan.faults_for = 22 * kSecond;
+  const auto voter = static_cast<int>(rng.Between(0, plan.voters - 1));
+  const auto learner = static_cast<int>(rng.Between(0, std::max(plan.learners - 1, 0)));
+  if (rng.Chance(0.6) && plan.voters > 1) lasting.slow_voter = voter;
+  if (rng.Chance(0.3) && plan.learners > 0) lasting.slow_learner = plan.voters + learner;
+  lasting.apply_time = rng.Between(200 * kMillisecond, 3 * kSecond);
+  if (rng.Chance(0.7)) lasting.crowd = static_cast<int>(rng.Between(20, 40));
+  lasting.password_time = rng.Between(100 * kMillisecond, 250 * kMillisecond);
+  lasting.revokes_late = rng.Chance(0.5);
+  if (rng.Chance(0.75)) lasting.memory_limit = std::uint64_t{16U << 10} << rng.Below(7);
+  if (rng.Chance(0.5)) lasting.client_bytes = std::size_t{256U << 10} << rng.Below(4);
 }
 
 std::string_view FaultName(FaultKind kind) {
@@ -361,7 +388,8 @@ Micros Plan::DeliveryMax() const {
 }
 
 bool Plan::Faultless() const {
-  return faults == decltype(faults){} && spare_voters == 0 && log_entries_kept == UINT64_MAX;
+  return faults == decltype(faults){} && spare_voters == 0 && log_entries_kept == UINT64_MAX &&
+         !lasting.on;
 }
 
 std::string Plan::ToString() const {
@@ -378,13 +406,14 @@ std::string Plan::ToString() const {
   if (!parents.empty()) parents.pop_back();
   return fmt::format(
       "{} voters, {} learners ({}), {} proxies, {} clients; heartbeat {} ms, election {} ms, "
-      "{} threads, latency {} us{}{}{}{}{}{}{}; faults: {}",
+      "{} threads, latency {} us{}{}{}{}{}{}{}{}; faults: {}",
       voters, learners, parents, proxies, clients, heartbeat / kMillisecond,
       election_timeout / kMillisecond, threads, latency, regions.ToString(),
       rocksdb ? ", RocksDB" : "", spare_voters > 0 ? ", members change" : "",
       auth.on ? fmt::format(", auth with a TTL of {} s", auth.token_ttl / kSecond) : "",
       lock_contenders > 0 ? ", locks" : "", read_leases.on ? ", read leases" : "",
-      constant_skew != 0 ? ", skewed clocks" : "", kinds.empty() ? "none" : kinds);
+      constant_skew != 0 ? ", skewed clocks" : "", lasting.on ? ", a lasting phase" : "",
+      kinds.empty() ? "none" : kinds);
 }
 
 Plan MakePlan(std::uint64_t seed, const PlanChanges& changes) {
@@ -432,6 +461,7 @@ Plan MakePlan(std::uint64_t seed, const PlanChanges& changes) {
   if (focused) FocusOnReadLeases(plan);
   if (changes.spares >= 0) plan.spare_voters = changes.spares;
   DrawVolumeLoss(plan, changes);
+  DrawLasting(plan, changes);
   for (int kind = 0; kind < kFaultKinds; ++kind) {
     if ((changes.fault_kinds_off >> kind & 1U) != 0) {
       plan.faults[static_cast<std::size_t>(kind)] = false;

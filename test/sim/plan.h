@@ -54,6 +54,22 @@ struct ClockPlan {
   std::int64_t ppm = 1'000'000;
 };
 
+// The lasting phase (lasting.h), and the limits that come with it.
+struct LastingPlan {
+  bool on = false;
+  // The hosts that apply slowly from the first fault until everything is healed; -1: none.
+  int slow_voter = -1;
+  int slow_learner = -1;
+  Micros apply_time = 0;  // of each job of their apply workers
+  int crowd = 0;          // clients that keep retrying a wrong password
+  Micros password_time = 0;
+  bool revokes_late = false;                // as Patient::RevokeLate
+  std::uint64_t memory_limit = UINT64_MAX;  // from which the budget for a backlog follows
+  std::size_t client_bytes = SIZE_MAX;      // that clients may make a node hold
+
+  bool AppliesSlowly(int host) const { return host == slow_voter || host == slow_learner; }
+};
+
 // What a seed says: the cluster, the network, the clients, and which faults when.
 struct Plan {
   std::uint64_t seed = 0;
@@ -102,6 +118,7 @@ struct Plan {
   Micros replace_after = 60 * kSecond;  // the silence after which a leader replaces a member
   AuthOptions auth;
   ReadLeaseOptions read_leases;
+  LastingPlan lasting;
 
   ClockPlan ClockOf(int host) const;
   WorkloadOptions OptionsOfWorkload() const;
@@ -128,9 +145,12 @@ struct PlanChanges {
   int pipeline = -1;     // 0 or 1
   int read_leases = -1;  // 0, or 1: a small, short run that has little but that scenario
   int rejoin = -1;       // 0 or 1: kVolumeLoss
+  int lasting = -1;      // 0 or 1
 };
 // Adds kVolumeLoss to a plan, and drops the faults that need an operator.
 void AddVolumeLoss(Plan& plan);
+// Adds a lasting phase to a plan whose numbers of nodes are final. Its members no longer change.
+void AddLasting(Plan& plan);
 Plan MakePlan(std::uint64_t seed, const PlanChanges& changes);
 
 }  // namespace coppice::sim

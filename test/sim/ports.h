@@ -93,9 +93,13 @@ class ClientWorld {
 enum class Phase : std::uint8_t {
   kWarmUp,    // no faults
   kFaults,    // a random subset of faults
+  kLasting,   // in some runs: only a core is healed (lasting.h)
   kHealed,    // no faults any more; clients go on
   kSettling,  // clients begin nothing new; what is pending must end, watchers must catch up
 };
+
+// In runs with a lasting phase, each node has a second listener with this namespace.
+constexpr std::string_view kNamespace = "a/";
 
 constexpr int kBcryptCost = 4;  // the lowest, about 1 ms
 

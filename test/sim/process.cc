@@ -243,8 +243,9 @@ std::unique_ptr<process::Host::Background> Process::Run(std::function<void()> wo
 // it is seen at its end. As on a real thread, works begin and end in the order of their Run.
 class Process::SideWorker final : public process::Host::Worker {
  public:
-  SideWorker(Process& process, io::Loop& home, std::string_view line, Micros hand_over_max)
-      : process_(process), home_(home), line_(line), hand_over_max_(hand_over_max) {}
+  SideWorker(Process& process, io::Loop& home, std::string_view line, Micros hand_over_max,
+             Micros WorkTimes::*cost = nullptr)
+      : process_(process), home_(home), line_(line), hand_over_max_(hand_over_max), cost_(cost) {}
   ~SideWorker() override { *alive_ = false; }
 
   void Run(std::function<void()> work, std::function<void()> done) override {
@@ -252,17 +253,30 @@ class Process::SideWorker final : public process::Host::Worker {
     const Micros hand_over = process_.pace_.Between(0, hand_over_max_);
     works_.push_back(std::move(work));
     dones_.push_back(std::move(done));
-    Later(process_.clock_.spent() + hand_over, [this] {
-      Later(process_.clock_.Beside(TakeFirst(works_)), [this] {
-        home_.Post(TakeFirst(dones_));
-        process_.Kick();
-      });
-    });
+    const Micros delay = process_.clock_.spent() + hand_over;
+    if (Cost() == 0 && costly_ == 0) return Later(delay, [this] { RunFirst(); });
+    if (costly_++ == 0) RunCostly(delay);
   }
 
  private:
   using Queue = std::deque<std::function<void()>>;
 
+  Micros Cost() const {
+    const WorkTimes* const times = process_.options_.work_times;
+    return cost_ == nullptr || times == nullptr ? 0 : times->*cost_;
+  }
+  void RunFirst() {
+    Later(process_.clock_.Beside(TakeFirst(works_)), [this] {
+      home_.Post(TakeFirst(dones_));
+      process_.Kick();
+    });
+  }
+  void RunCostly(Micros delay) {
+    Later(delay + Cost(), [this] {
+      RunFirst();
+      if (--costly_ > 0) RunCostly(0);
+    });
+  }
   static std::function<void()> TakeFirst(Queue& queue) {
     std::function<void()> first = std::move(queue.front());
     queue.pop_front();
@@ -279,6 +293,8 @@ class Process::SideWorker final : public process::Host::Worker {
   io::Loop& home_;
   const std::string_view line_;  // of the coverage
   const Micros hand_over_max_;
+  Micros WorkTimes::*const cost_;
+  std::size_t costly_ = 0;  // works that wait for each other
   Queue works_;
   Queue dones_;
   const std::shared_ptr<bool> alive_ = std::make_shared<bool>(true);
@@ -287,8 +303,8 @@ class Process::SideWorker final : public process::Host::Worker {
 std::unique_ptr<process::Host::Worker> Process::MakeWorker(io::Loop& loop, const std::string& name,
                                                            Urgency /*urgency*/) {
   if (name == "apply") {
-    return std::make_unique<SideWorker>(*this, loop, "commands-applied-beside-the-loops",
-                                        kApplyMax);
+    return std::make_unique<SideWorker>(*this, loop, "commands-applied-beside-the-loops", kApplyMax,
+                                        &WorkTimes::apply);
   }
   if (name == "engine") {
     return std::make_unique<SideWorker>(*this, loop, "rows-written-behind", kApplyMax);
@@ -297,7 +313,8 @@ std::unique_ptr<process::Host::Worker> Process::MakeWorker(io::Loop& loop, const
     return std::make_unique<SideWorker>(*this, loop, "sends-handed-over", kSendMax);
   }
   if (name == "passwords") {
-    return std::make_unique<SideWorker>(*this, loop, "passwords-hashed", kApplyMax);
+    return std::make_unique<SideWorker>(*this, loop, "passwords-hashed", kApplyMax,
+                                        &WorkTimes::password);
   }
   if (name == "corruption") {
     return std::make_unique<SideWorker>(*this, loop, "keys-compared-by-a-leader", kHandOverMax);

@@ -42,6 +42,12 @@ struct Fabric {
   Streams* streams = nullptr;  // null: their lifetimes are not checked
 };
 
+// What each job of a machine's workers takes beyond the usual. A worker then does one at a time.
+struct WorkTimes {
+  Micros apply = 0;
+  Micros password = 0;
+};
+
 // One event loop of a simulated process: its input, and when it turns.
 class LoopSlot {
  public:
@@ -84,6 +90,7 @@ class Process final : public process::Host {
     // Share of turns before which time passes between waking and taking input, and how much.
     double hesitation = 0.1;
     Micros hesitation_max = 200;
+    const WorkTimes* work_times = nullptr;  // outlives the process; null: none
   };
 
   Process(Fabric& fabric, MachineClock& clock, Options options);

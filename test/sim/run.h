@@ -24,9 +24,10 @@ struct RunOptions {
   int slow_nodes = -1;   // 1: nodes stutter and answer slowly; 0: neither; -1: as the seed says
   int pipeline = -1;     // 1: writes are pipelined; 0: they are not; -1: as the seed says
   int read_leases = -1;  // 1: a run that is focused on them; 0: none; -1: as the seed says
-  int rejoin = -1;  // 1: voters lose their volumes and rejoin; 0: none do; -1: as the seed says
-  int attach = 0;   // 1: the cluster attaches to a model of etcd (attach/world.h)
-  int replace = 0;  // 1: the voters are replaced under learners and proxies (replace/world.h)
+  int rejoin = -1;   // 1: voters lose their volumes and rejoin; 0: none do; -1: as the seed says
+  int lasting = -1;  // 1: with a lasting phase; 0: without; -1: as the seed says
+  int attach = 0;    // 1: the cluster attaches to a model of etcd (attach/world.h)
+  int replace = 0;   // 1: the voters are replaced under learners and proxies (replace/world.h)
   std::uint64_t operations_max = UINT64_MAX;
   std::string trace_file;         // every event, a line each; empty: none
   void (*bias)(Plan&) = nullptr;  // makes something likely that most seeds lack

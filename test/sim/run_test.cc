@@ -104,7 +104,7 @@ TEST(Run, TheSameSeedDoesTheSameWithAuthentication) {
   const RunResult first = RunSeed(options);
   EXPECT_EQ(first.trace_hash, RunSeed(options).trace_hash);
   EXPECT_FALSE(first.failed());
-  for (const char* line : {"logins", "sessions-continued", "rules-deltas", "rules-tables"}) {
+  for (const char* line : {"logins", "sessions-continued", "rules-updates"}) {
     EXPECT_GT(first.coverage.Get(line), 0U) << line;
   }
 }
@@ -130,7 +130,7 @@ TEST(Run, VotersThatLoseTheirVolumesRejoin) {
 }
 
 // Each line of kept_seeds.txt: a seed, its options, then its cause. A seed runs in one region and
-// without slow nodes, read leases or volume loss unless its options say otherwise.
+// without slow nodes, read leases, volume loss or a lasting phase unless its options say otherwise.
 TEST(Run, TheSeedsThatOnceFailedPass) {
   std::ifstream file("test/sim/kept_seeds.txt");
   ASSERT_TRUE(file.good());
@@ -143,6 +143,7 @@ TEST(Run, TheSeedsThatOnceFailedPass) {
     options.pipeline = 0;
     options.read_leases = 0;
     options.rejoin = 0;
+    options.lasting = 0;
     words >> options.seed;
     for (std::string next; words >> next && next.starts_with("--");) {
       if (next == "--spares") words >> options.spares;
@@ -152,6 +153,7 @@ TEST(Run, TheSeedsThatOnceFailedPass) {
       if (next == "--pipeline") words >> options.pipeline;
       if (next == "--read-leases") words >> options.read_leases;
       if (next == "--rejoin") words >> options.rejoin;
+      if (next == "--lasting") words >> options.lasting;
       if (next == "--attach") words >> options.attach;
       if (next == "--replace") words >> options.replace;
     }

@@ -49,6 +49,8 @@ World::World(const Plan& plan, const RunOptions& options)
 }
 
 World::~World() {
+  lasting_.reset();
+  patients_.clear();
   faults_.reset();
   lease_faults_.reset();
   stamps_.reset();
@@ -104,19 +106,28 @@ void World::Build() {
   if (plan_.regions.zones) coverage_.Add("runs-with-zones");
 }
 
-void World::AddClients() {
+std::unique_ptr<SimClient> World::MakeClient(int index, HostId host, std::uint16_t port) {
   std::vector<SimClient::Address> addresses;
-  for (const auto& machine : machines_) addresses.push_back({machine->host(), kClientPort});
+  for (const auto& machine : machines_) addresses.push_back({machine->host(), port});
+  SimClient::Options options;
+  options.index = index;
+  options.host = host;
+  options.clock_start = plan_.ClockOf(host).start;
+  options.clock_ppm = plan_.ClockOf(host).ppm;
+  if (index == plan_.clients) options.token = [this] { return workload_->RootToken(); };
+  return std::make_unique<SimClient>(fabric_, options, endpoints_, addresses);
+}
+
+void World::AddClients() {
   for (int i = 0; i <= plan_.clients; ++i) {
-    SimClient::Options options;
-    options.index = i;
-    options.host = network_.AddHost();
-    options.clock_start = plan_.ClockOf(options.host).start;
-    options.clock_ppm = plan_.ClockOf(options.host).ppm;
-    if (i == plan_.clients) options.token = [this] { return workload_->RootToken(); };
-    clients_.push_back(std::make_unique<SimClient>(fabric_, options, endpoints_, addresses));
+    clients_.push_back(MakeClient(i, network_.AddHost(), kClientPort));
   }
   streams_ = std::make_unique<Streams>(*this, fabric_, *clients_.back());
+  if (!plan_.lasting.on) return;
+  const HostId host = network_.AddHost();
+  patients_.push_back(MakeClient(plan_.clients + 1, host, kClientPort));
+  patients_.push_back(MakeClient(plan_.clients + 2, host, kNamespacePort));
+  lasting_ = std::make_unique<Lasting>(*this, *patients_[0], *patients_[1]);
 }
 
 RunResult World::Run() {
@@ -150,10 +161,16 @@ RunResult World::Run() {
   snapshots_.SetFaults(true);
   members_->Start();
   volume_loss_.Start();
+  if (lasting_ != nullptr) lasting_->SlowDown();
   RunUntil(start + plan_.warm_up + plan_.faults_for);
   Heal();
+  if (lasting_ != nullptr && !failed()) {
+    workload_->OnPhase(Phase::kLasting);
+    lasting_->Run();
+    Heal();
+  }
   workload_->OnPhase(Phase::kHealed);
-  RunUntil(start + plan_.warm_up + plan_.faults_for + plan_.healed_for);
+  RunUntil(scheduler_.now() + plan_.healed_for);
   AwaitReadLeases();
   workload_->OnPhase(Phase::kSettling);
   stamps_->Stop();
@@ -205,7 +222,7 @@ void World::CheckNoneCorrupt() {
 
 void World::StartLater(Machine& machine, Micros pause) {
   scheduler_.After(pause, [this, &machine] {
-    if (machine.up() || machine.absent) return;
+    if (machine.up() || machine.absent || machine.held_down) return;
     machine.Start();
     if (machine.voter() != nullptr) {
       durability_.Started(machine.name(), *machine.voter());

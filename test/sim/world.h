@@ -13,6 +13,7 @@
 #include "test/sim/durability.h"
 #include "test/sim/elections.h"
 #include "test/sim/faults.h"
+#include "test/sim/lasting.h"
 #include "test/sim/machine.h"
 #include "test/sim/members.h"
 #include "test/sim/plan.h"
@@ -53,6 +54,7 @@ class World {
   // Empties the disk of a voter that is down.
   void LoseVolume(Machine& machine);
   void RunUntil(Time until);
+  bool failed() const { return !violations_.empty() || !workload_->Violations().empty(); }
 
  private:
   static constexpr Micros kLook = 100 * kMillisecond;  // between checks for the end of a phase
@@ -60,6 +62,7 @@ class World {
   void Build();
   void AddMachine(NodeRole role, const std::string& name, Machine::Names names);
   void AddClients();
+  std::unique_ptr<SimClient> MakeClient(int index, HostId host, std::uint16_t port);
   void AwaitReadLeases();
   bool Settle();
   bool Converged(std::string* why);
@@ -71,7 +74,6 @@ class World {
   void Refused(Machine& machine, const Status& status);
   Aftermath Gather();
   void Finish(RunResult& result);
-  bool failed() const { return !violations_.empty() || !workload_->Violations().empty(); }
 
   const Plan plan_;
   const RunOptions options_;
@@ -91,7 +93,9 @@ class World {
   SimArchive archive_{plan_, coverage_, /*prunes=*/true};
   std::vector<std::unique_ptr<Machine>> machines_;  // voters, learners, proxies
   std::vector<Endpoint> endpoints_;
-  std::vector<std::unique_ptr<SimClient>> clients_;  // the last one is the operator's
+  std::vector<std::unique_ptr<SimClient>> clients_;   // the last one is the operator's
+  std::vector<std::unique_ptr<SimClient>> patients_;  // of the lasting phase: one for each port
+  std::unique_ptr<Lasting> lasting_;                  // null: there is none
   std::unique_ptr<Workload> workload_;
   std::unique_ptr<Faults> faults_;
   std::string term_leader_;

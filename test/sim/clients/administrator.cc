@@ -151,7 +151,7 @@ void Administrator::Next() {
     }
     if (!std::exchange(enabled_once_, true)) {
       Queue({{"AuthEnable"}});
-    } else if (shared_.phase >= Phase::kHealed) {
+    } else if (shared_.phase >= Phase::kLasting) {
       Queue({{"UserList"}});  // keeps root logged in for the operator
     } else if (undo_.size() >= kUndoMax || (!undo_.empty() && rng_.Chance(0.5))) {
       Queue(undo_.front());
