@@ -46,6 +46,10 @@ class SimClient::Channel final : public SocketHandler,
     PutItem(bytes, kind, call, payload);
     network().Send(flow_, *this, std::move(bytes), now());
   }
+  void Leave() {
+    lost_ = true;
+    Disconnect();
+  }
   bool lost() const { return lost_; }
   bool connected() const { return connected_; }
   std::uint64_t flow() const { return flow_; }
@@ -243,6 +247,11 @@ SimClient::SimClient(Fabric& fabric, const Options& options, const std::vector<E
 
 SimClient::~SimClient() {
   *alive_ = false;
+}
+
+void SimClient::Leave() {
+  timers_.clear();
+  for (const auto& [endpoint, channel] : channels_) channel->Leave();
 }
 
 ClientWorld::TimerId SimClient::After(Micros delay, std::function<void()> task) {

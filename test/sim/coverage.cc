@@ -145,6 +145,9 @@ constexpr CoverageLine kLines[] = {
     {"logins-given-up-by-a-crowd", "an impatient client's login timed out"},
     {"logins-dropped-from-the-queue", "... and a node dropped one without hashing"},
     {"lease-ids-reused-after-a-late-revocation", "a LeaseRevoke had timed out at a paused node"},
+    // Of the end (quiet.cc).
+    {"runs-that-became-quiet", "queues drained and elections stopped after the clients had left"},
+    {"trees-back-in-shape", "... and learners had the upstreams of a fresh start, and kept them"},
     // Of the archive (archive/).
     {"archive-exports", "an export was compared with the cluster's state"},
     {"archive-exports-refused", "... or refused, because the archive lacked that moment"},

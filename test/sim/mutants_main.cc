@@ -36,6 +36,7 @@ void Plain(Plan& plan) {
   plan.stream_probes = 0;
   plan.lock_contenders = 0;
   plan.corrupt_check_interval = 0;
+  plan.awaits_shape = false;
   if (t_bias != nullptr) t_bias(plan);
 }
 

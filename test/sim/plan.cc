@@ -183,6 +183,7 @@ void DrawConnections(Plan& plan) {
 void DrawFleet(Plan& plan) {
   Rng rng(plan.seed, kFleet);
   if (rng.Chance(0.33)) plan.relay_fan_out = rng.Chance(0.7) ? 1 : 2;
+  plan.awaits_shape = plan.learners > 0 && rng.Chance(0.15);
 }
 
 void DrawFaults(Plan& plan) {

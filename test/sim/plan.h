@@ -108,6 +108,7 @@ struct Plan {
   Micros faults_for = 35 * kSecond;
   Micros healed_for = 8 * kSecond;
   Micros settle_max = 60 * kSecond;
+  bool awaits_shape = false;  // of the learners' tree, at the very end (quiet.h)
   // Watch streams that nobody reads from some time after healing until the end, each beside one
   // that is read, while clients write much (W13). Then `healed_for` is long enough to judge.
   int stalled_watchers = 0;

@@ -8,6 +8,7 @@
 #include "common/api/methods.h"
 #include "common/base/check.h"
 #include "test/sim/archive/check_exports.h"
+#include "test/sim/quiet.h"
 
 namespace coppice::sim {
 namespace {
@@ -440,6 +441,9 @@ void World::Finish(RunResult& result) {
       !exports.ok()) {
     Violated("archive", std::string(MessageOf(exports)));
   }
+  for (const auto& client : clients_) client->Leave();
+  for (const auto& client : patients_) client->Leave();
+  AwaitQuiet(*this);
   if (!failed()) volume_loss_.LoseQuorum();
   workload_->Count(coverage_);
   result.succeeded = workload_->Succeeded();
