@@ -1,6 +1,5 @@
 coppice_library(voter
   SOURCES
-    apply_backlog.cc
     departure.cc
     leader_link.cc
     peer_metrics.cc
@@ -69,13 +68,12 @@ coppice_library(voter
 
 coppice_test(voter_test
   SOURCES
-    apply_backlog_test.cc
     leader_contact_test.cc
     proposals_test.cc
     raft_driver_sync_test.cc
     raft_driver_test.cc
     bootstrap/srv_discovery_test.cc
-    sync_times_test.cc
+    slow_leader_test.cc
     bootstrap/admission_test.cc
     bootstrap/boot_test.cc
     bootstrap/new_cluster_test.cc

@@ -18,7 +18,7 @@ namespace {
 constexpr Micros kSpaceRetry = 500 * kMillisecond;
 constexpr Micros kCommitStall = 6 * kSecond;  // writes time out after 7 s by default
 constexpr int kSlowFraction = 10;             // of the election timeout: a shorter pause is ignored
-constexpr Micros kSlowWarningInterval = 10 * kSecond;
+constexpr std::size_t kBacklogSliceBytes = 1U << 20;
 constexpr std::size_t kQueuedMax = 1U << 16;
 constexpr std::size_t kReservedProposalsMax = 1024;
 constexpr std::size_t kQueuedBytesMax = 64U << 20;
@@ -66,6 +66,8 @@ RaftDriver::RaftDriver(io::Turns& turns, process::Host& host, RaftSender& sender
       dropper_(host.MakeWorker(turns.loop(), "old log", process::Host::Urgency::kOneWaits)) {
   status_ = core_->status();
   saved_ = core_->hard_state();
+  backlog_first_ = options.applied + 1;
+  backlog_last_ = status_.first_in_window - 1;
 }
 
 void RaftDriver::Input(raft::Input input) {
@@ -104,10 +106,12 @@ bool RaftDriver::HasWork() const {
 
 Time RaftDriver::NextDeadline() const {
   if (ended_) return kNever;
+  if (backlog_first_ <= backlog_last_) return 0;
   return stalled_ ? retry_at_ : core_->NextDeadline();
 }
 
 void RaftDriver::Step(Time now, Output& output) {
+  if (backlog_first_ <= backlog_last_) ReadBacklog(output);
   if (ended_) return;
   MoveTo(refused_, output.reads_refused);
   if (stalled_) DropOldLog();  // which may free the space
@@ -125,7 +129,7 @@ void RaftDriver::Step(Time now, Output& output) {
   if ((had_inputs || sync_ended) && !Perform(now, output)) return Stall(now, output);
   const raft::Status status = core_->status();
   const bool pending = status.role == raft::Role::kLeader && status.last_index > status.commit;
-  commit_stalled_ = commit_timer_.Step(now, status.commit, pending) >= kCommitStall;
+  commit_stalled_ = commit_timer_.StepStandstill(now, status.commit, pending) >= kCommitStall;
   Report(status, output);
 }
 
@@ -212,40 +216,26 @@ void RaftDriver::Send(std::vector<raft::Outbound>& messages) {
 }
 
 void RaftDriver::TellHealth(Time now) {
-  raft::OwnHealth own{{condition_, sync_times_.RecentMax(now)}, sync_times_.Age(now)};
+  const Micros step = raft::DelayStep(options_.election_timeout);
+  raft::OwnHealth own{{condition_, sync_times_.RecentMax(now), apply_max_ / step * step},
+                      sync_times_.Age(now)};
   own.saves_vote = own.sync_age > 0 && write_ && (write_->hard_state || out_.hard_state);
-  own.health.apply_max = backlog_.RecentMax(now);
-  own.health.backlog_full = backlog_.bytes() > backlog_bytes_max_;
-  if (own.health.backlog_full) own.health.applied_bytes = backlog_.applied_bytes();
-  own.apply_wait = backlog_.LastingWait(now);
   if (std::exchange(health_told_, own) == own) return;
   // Before the messages and timers that it affects, but behind a snapshot, which must come first.
   const bool snapshot = !inputs_.empty() && std::holds_alternative<raft::SnapshotSaved>(inputs_[0]);
   inputs_.insert(inputs_.begin() + (snapshot ? 1 : 0), own);
-  if (now >= warn_at_) WarnIfSlow(now);
+  if (own.sync_age < options_.election_timeout || now < warn_at_) return;
+  warn_at_ = now + node::WaitTimes::kWarningInterval;
+  COPPICE_LOG(kWarn,
+              "a Raft log sync exceeded the election timeout: the disk is slow. A leader hands "
+              "over if the other voters' disks are faster");
 }
 
-void RaftDriver::WarnIfSlow(Time now) {
-  if (health_told_.sync_age >= options_.election_timeout) {
-    COPPICE_LOG(kWarn,
-                "a Raft log sync exceeded the election timeout: the disk is slow. A leader hands "
-                "over if the other voters' disks are faster");
-  } else if (health_told_.apply_wait > 0 && condition_ < raft::Condition::kStuck) {
-    COPPICE_LOG(kWarn,
-                "committed entries wait {} ms to be applied: check this voter's CPU and disk. A "
-                "leader hands over if another voter is faster",
-                health_told_.apply_wait / kMillisecond);
-  } else {
-    return;
-  }
-  warn_at_ = now + kSlowWarningInterval;
-}
-
-void RaftDriver::EndProcess(const coppice::Status& status) {
+void RaftDriver::EndProcess(const coppice::Status& status, const char* access) {
   COPPICE_LOG(kError,
-              "the Raft log cannot be written, so this voter exits: {}. Its peers have the "
+              "the Raft log cannot be {}, so this voter exits: {}. Its peers have the "
               "acknowledged writes; repair the disk and restart",
-              MessageOf(status));
+              access, MessageOf(status));
   ended_ = true;
   host_.EndProcess(EX_IOERR);
 }
@@ -256,6 +246,10 @@ bool RaftDriver::WriteLog() {
   if (out_.hard_state) {
     hard_state =
         wal::HardState{out_.hard_state->term, out_.hard_state->vote, out_.hard_state->commit};
+  } else if (records_commit_) {
+    // As in the core's own records, it goes no further than the disk.
+    const raft::Status status = core_->status();
+    hard_state = wal::HardState{saved_.term, saved_.vote, std::min(status.commit, status.durable)};
   }
   failpoint::Pass("wal.before_write");
   const coppice::Status status = wal_->Append(out_.append, hard_state);
@@ -371,14 +365,23 @@ node::Log::Takes RaftDriver::TakesSnapshot(Index index, Term term) const {
 
 void RaftDriver::SnapshotTaken(const raft::SnapshotSaved& snapshot) {
   applied_ = applied_told_ = snapshot.index;
-  drop_through_ = Index();
+  drop_through_ = backlog_last_ = Index();
   inputs_.insert(inputs_.begin(), snapshot);  // before anything that has come meanwhile
+}
+
+void RaftDriver::ReadBacklog(Output& output) {
+  std::vector<EntryPtr> entries;
+  const Status status = wal_->Read(backlog_first_, backlog_last_, kBacklogSliceBytes, entries);
+  if (!status.ok()) return EndProcess(status, "read");
+  backlog_first_ = entries.back()->index() + 1;
+  MoveTo(entries, output.committed);
 }
 
 void RaftDriver::TakeCommitted(Output& output) {
   if (out_.apply.empty()) return;
-  backlog_.Committed(clock_.Now(), out_.apply);
-  MoveTo(out_.apply, output.committed);
+  if (backlog_first_ > backlog_last_) return MoveTo(out_.apply, output.committed);
+  backlog_last_ = out_.apply.back()->index();
+  out_.apply.clear();
 }
 
 // A refused write can be retried at another voter without waiting for this one's disk.

@@ -12,12 +12,10 @@
 #include "common/base/metrics.h"
 #include "common/io/turns.h"
 #include "common/node/core/log.h"
-#include "common/node/core/progress_check.h"
+#include "common/node/core/wait_times.h"
 #include "common/process/host.h"
 #include "common/raft/core.h"
 #include "common/wal/wal.h"
-#include "voter/apply_backlog.h"
-#include "voter/sync_times.h"
 
 namespace coppice::voter {
 
@@ -45,6 +43,7 @@ class RaftDriver {
     Micros election_timeout = kSecond;
     metrics::Histogram* syncs = nullptr;  // how long they took; outlives the driver
     node::NodeTracing* tracing = nullptr;
+    Index applied{};  // by the store, at the start
   };
   // What a step has brought, in the order in which it is to be looked at.
   struct Output {
@@ -73,14 +72,15 @@ class RaftDriver {
   bool has_notes() const { return has_notes_; }
   void SetPreface(std::optional<raft::Preface> preface) { proposals_.preface = std::move(preface); }
   // A leader in a bad condition hands over to a voter in a better one, if there is any.
-  void SetCondition(raft::Condition condition) { condition_ = condition; }
-  // Beyond so many bytes of committed entries that are not applied, the leader pauses its appends.
-  void SetBacklogMax(std::uint64_t bytes) { backlog_bytes_max_ = bytes; }
-  // The state store has taken every entry up to `index`.
-  void Applied(Index index) {
-    applied_ = index;
-    backlog_.Applied(clock_.Now(), index);
+  void SetCondition(raft::Condition condition, Micros apply_max) {
+    condition_ = condition;
+    apply_max_ = apply_max;
   }
+  // While set, each write to the log records the commit index. A restart leaves the entries up to
+  // there on disk until their turn, instead of loading all that are not applied.
+  void SetRecordsCommit(bool records) { records_commit_ = records; }
+  // The state store has taken every entry up to `index`.
+  void Applied(Index index) { applied_ = index; }
   // Entries up to `index` are not needed here any more: their files go, but for `bytes_kept` of the
   // log. Some of them, when no write is under way.
   void DropLog(Index index, std::uint64_t bytes_kept) {
@@ -135,11 +135,11 @@ class RaftDriver {
   void SyncLog(Time now);
   void OnSynced(const Synced& synced);
   void TellHealth(Time now);
-  void WarnIfSlow(Time now);
-  void EndProcess(const coppice::Status& status);
+  void EndProcess(const coppice::Status& status, const char* access = "written");
   void ReadLog(Time now);
   void HandOverUnreadable(Time now, Index from, const coppice::Status& status);
   void DropOldLog();
+  void ReadBacklog(Output& output);
   void TakeCommitted(Output& output);
   void TakeRefusals(Output& output);
   void TakeReads(Output& output);
@@ -165,14 +165,17 @@ class RaftDriver {
   bool status_told_ = false;
   std::optional<Write> write_;
   raft::HardState saved_;
-  SyncTimes sync_times_;
-  ApplyBacklog backlog_{options_.election_timeout};
-  std::uint64_t backlog_bytes_max_ = UINT64_MAX;
-  node::StallTimer commit_timer_;
+  // Committed entries that are to be given out from the log on disk, after a start.
+  Index backlog_first_;
+  Index backlog_last_;
+  bool records_commit_ = false;
+  node::WaitTimes sync_times_;
+  Micros apply_max_ = 0;
+  node::GoalTimer commit_timer_;
   bool commit_stalled_ = false;
   raft::Condition condition_ = raft::Condition::kHealthy;
   raft::OwnHealth health_told_;  // to the core
-  Time warn_at_ = 0;             // of a slow sync or apply, at the earliest
+  Time warn_at_ = 0;             // of a slow sync, at the earliest
   metrics::Histogram* const syncs_;
   bool sync_ended_ = false;  // since the last step: what gathered may be written
   bool stalled_ = false;     // out_ waits for space on the disk

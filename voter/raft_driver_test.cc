@@ -4,6 +4,7 @@
 
 #include "common/io/testing/memory_disk.h"
 #include "common/process/posix_host.h"
+#include "voter/bootstrap/boot.h"
 
 namespace coppice::voter {
 namespace {
@@ -32,16 +33,27 @@ class RaftDriverTest : public testing::Test, public io::TurnTask {
  protected:
   void SetUp() override {
     ASSERT_TRUE(disk_.CreateDirectories("member").ok());
+    Start();
+  }
+  // With an empty store, so that nothing is applied.
+  void Start() {
+    driver_ = nullptr;
+    applied_ = Index();
+    commands_.clear();
     wal::Recovered recovered;
-    auto wal = wal::Wal::Open(
-        disk_, "member/wal", {}, [](const EntryPtr&) {}, recovered);
+    std::optional<BootLog> log;
+    const auto replay = [&](const EntryPtr& entry) {
+      if (!log) log.emplace(Index(), Term(), /*window_bytes=*/1000, recovered.hard_state.commit);
+      log->Replay(entry);
+    };
+    auto wal = wal::Wal::Open(disk_, "member/wal", {}, replay, recovered);
     ASSERT_TRUE(wal.ok()) << wal.status();
     raft::Config config;
     config.id = NodeId(1);
     config.heartbeat_interval = 10 * kMillisecond;
     config.election_timeout = 30 * kMillisecond;
     config.uncommitted_bytes_max = SIZE_MAX;  // so that only the driver refuses proposals
-    raft::BootState boot;
+    raft::BootState boot = log ? log->Finish(recovered, {}) : raft::BootState();
     boot.configuration.voters = {NodeId(1)};
     driver_ = std::make_unique<RaftDriver>(
         turns_, host_, nobody_, RaftDriver::Options(),
@@ -54,6 +66,7 @@ class RaftDriverTest : public testing::Test, public io::TurnTask {
       driver_->Step(now, output);
       Look(output);
     } while (driver_->HasWork());
+    if (on_turn_) on_turn_();
     if (commands_.size() >= wanted_) loop_.Stop();
     turns_.At(driver_->NextDeadline());
   }
@@ -97,6 +110,7 @@ class RaftDriverTest : public testing::Test, public io::TurnTask {
     void Send(NodeId /*to*/, raft::Message /*message*/) override {}
   } nobody_;
   std::unique_ptr<RaftDriver> driver_;
+  std::function<void()> on_turn_;
   std::function<void()> on_lead_;
   std::function<void()> on_proposed_;
   std::function<void()> on_applied_;
@@ -121,6 +135,24 @@ TEST_F(RaftDriverTest, ATurnsProposalsAreOneSyncAndAreAppliedInOrder) {
   EXPECT_LE(disk_.Count(io::MemoryDisk::Operation::kSync), syncs + 1);
   ASSERT_EQ(results_.size(), 10U);
   EXPECT_TRUE(std::holds_alternative<raft::Accepted>(results_.front().outcome));
+}
+
+TEST_F(RaftDriverTest, ARestartReadsARecordedBacklogFromDiskInOrder) {
+  driver_->SetRecordsCommit(true);
+  on_lead_ = [&] {
+    for (std::uint64_t i = 0; i < 8; ++i) Propose(i, std::string(600U << 10, 'x'));
+  };
+  on_applied_ = [&] { Propose(8, "last"); };
+  on_turn_ = [&] {
+    if (commands_.size() < 9 || wanted_ == 9) return;
+    wanted_ = 9;
+    Start();
+    EXPECT_EQ(driver_->status().first_in_window, Index(10));
+    on_applied_ = [&] { EXPECT_LT(commands_.size(), 8U) << "they come in slices"; };
+  };
+  Run(10);
+  ASSERT_EQ(commands_.size(), 9U);
+  EXPECT_EQ(commands_[8], "last");
 }
 
 TEST_F(RaftDriverTest, AFullDiskHoldsEverythingBackUntilThereIsSpace) {

@@ -46,8 +46,7 @@ RaftLog::RaftLog(const Environment& environment, Options options, Rng rng,
               options_.election_timeout),
       commands_({env_.turns, env_.host, env_.transport, env_.disk, env_.store, driver_.core()},
                 options_.commands, options_.election_timeout, Rng(rng.Next())),
-      budget_({options_.entries_kept, options_.bytes_kept, options_.commands.space.quota_bytes,
-               options_.commands.space.memory.flags.limit}),
+      budget_({options_.entries_kept, options_.bytes_kept, options_.commands.space.quota_bytes}),
       silence_(options_.election_timeout) {
   stamper_.Raise(mvcc::NewestStampTime(env_.store));
   const wal::Wal& log = driver_.wal();
@@ -113,15 +112,15 @@ void RaftLog::Step(Time now, Input input, Output& output) {
   if (now >= departure_.due()) return departure_.ExitRemoved();
   if (attach_.refused()) return departure_.Exit(EX_CONFIG);
   if (now >= sample_at_) SampleMetrics(now);
-  const bool keep_log = input.version < kLeasesVersion;  // some node cannot install a snapshot
+  const bool takes_entries = input.verdict.takes_entries;
   attach_.SetClusterVersion(input.version);
   TakeInput(now, std::move(input));
   std::vector<raft::Input> from_peers = peers_.TakeArrived();
   NoteSenders(now, from_peers);
   ChangeMembers(now);
-  if (budget_.backlog_full() && !leads()) std::erase_if(from_peers, IsAppend);
+  if (!takes_entries) std::erase_if(from_peers, IsAppend);
   for (raft::Input& arrived : from_peers) driver_.Input(std::move(arrived));
-  if (!keep_log) DropOldEntries(now);
+  DropOldEntries(now);
   if (driver_.has_notes()) {
     driver_.SetPreface(
         stamper_.Next(peers_.ReadClocks(cluster_.self, driver_.core().configuration())));
@@ -134,7 +133,6 @@ void RaftLog::Step(Time now, Input input, Output& output) {
   }
   proposals_.Appended(done_.appended);
   NoteEntries(done_.appended);
-  budget_.Appended(done_.appended, commands_.condition() == raft::Condition::kOutOfSpace);
   if (COPPICE_MUTANT(kUncommittedMembers)) changes_.Applied(done_.appended);
   FollowMembers(now, output);
   output.committed = std::move(done_.committed);
@@ -172,20 +170,16 @@ void RaftLog::NoteEntries(std::span<const EntryPtr> entries) {
 
 void RaftLog::TakeInput(Time now, Input input) {
   ProposeOwnCommands(now, input);
-  // While the store is behind, new writes would only queue.
-  const bool busy = input.stuck || input.behind;
-  // A burst of large writes puts it behind only briefly, which must not fail the small ones.
-  behind_since_ = input.behind ? std::min(behind_since_, now) : kNever;
-  const bool brief = input.behind && !input.stuck && now - behind_since_ < kSecond;
+  const bool busy = input.verdict.admits != node::LagVerdict::Admits::kAll;
   for (Input::Writes& writes : input.writes) {
     if (commands_.holds_writes()) writes.refusal = Input::Refusal::kNotLeader;  // they come again
-    Propose(std::move(writes), brief ? kSmallCommandBytes : busy ? 0 : SIZE_MAX);
+    Propose(std::move(writes), input.verdict.admits);
   }
   for (std::string& payload : input.registry) {
     // The registry does not know yet what was proposed before. The next sign of life brings it
     // again.
     if (attach_.starting()) break;
-    if (input.behind || !ProposeOwn(RecordKind::kRegistry, std::move(payload))) break;
+    if (busy || !ProposeOwn(RecordKind::kRegistry, std::move(payload))) break;
   }
   for (std::string& payload : input.commands) {
     if (busy || !ProposeOwn(RecordKind::kCommand, std::move(payload))) break;  // they come again
@@ -196,8 +190,13 @@ void RaftLog::TakeInput(Time now, Input input) {
   for (const ReadGate::SendRound& round : input.rounds) SendRound(round);
   if (!input.renewals.empty()) leader_link_.SendRenewals(input.renewals);
   for (const replica::ToGrantor& message : input.read_leases) leader_link_.SendReadLease(message);
-  driver_.SetBacklogMax(budget_.backlog_bytes_max());
-  driver_.SetCondition(attach_.ConditionWith(commands_.condition()));
+  driver_.SetRecordsCommit(busy);
+  driver_.SetCondition(attach_.ConditionWith(commands_.condition()), input.lag.wait_max);
+  if (!slow_leader_.MayHandOver(now, input.verdict.hand_over)) return;
+  const NodeId faster = driver_.core().FasterVoter(input.lag.slow_wait, now);
+  if (faster == NodeId() || input.move_leader) return;
+  slow_leader_.Attempted(now);
+  driver_.Input(raft::TransferLeadership{faster});
 }
 
 void RaftLog::NoteSenders(Time now, const std::vector<raft::Input>& arrived) {
@@ -336,9 +335,11 @@ std::vector<api::Url> RaftLog::Neighbors() const {
   return others;
 }
 
-void RaftLog::Propose(Input::Writes writes, std::size_t refused_from_bytes) {
+void RaftLog::Propose(Input::Writes writes, node::LagVerdict::Admits admits) {
+  using enum node::LagVerdict::Admits;
   for (node::WriteIntent& intent : writes.intents) {
-    const bool busy = intent.payload.size() >= refused_from_bytes;
+    const bool busy =
+        admits == kNone || (admits == kSmall && intent.payload.size() >= kSmallCommandBytes);
     const bool refused = busy || writes.refusal == Input::Refusal::kBusy;
     const bool has_room = !refused && proposals_.HasRoom(intent.cost) && FitsQuota(intent.cost);
     raft::Proposal proposal;
@@ -471,7 +472,8 @@ node::Log::Standing RaftLog::standing() const {
           commands_.keeps_memory_limit(),
           budget_.flush_through(),
           leads() ? driver_.commit_stalled() : leader_link_.commit_stalled(),
-          attach_.cut_off()};
+          attach_.cut_off(),
+          commands_.space().log_free_bytes()};
 }
 
 void RaftLog::Applied(std::span<const EntryPtr> entries, mvcc::ApplyOutput& out) {

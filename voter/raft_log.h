@@ -25,6 +25,7 @@
 #include "voter/proposals.h"
 #include "voter/quota_gate.h"
 #include "voter/raft_driver.h"
+#include "voter/slow_leader.h"
 #include "voter/stamps/stamper.h"
 
 namespace coppice::voter {
@@ -64,7 +65,7 @@ class RaftLog final : public node::Log {
 
   void AddMetrics(metrics::Registry& registry);
   // Updates Standing::newest_change. The entries replace the log from the first one's index on.
-  // Before Start, it must be called with every entry that is not applied yet.
+  // Before Start, it must be called with raft::UnappliedEntries.
   void NoteEntries(std::span<const EntryPtr> entries);
   void Start();
   // Hands leadership over, if this voter has it.
@@ -86,10 +87,7 @@ class RaftLog final : public node::Log {
   Index first_index() const override { return driver_.wal().first_index(); }
   StatusOr<std::vector<EntryPtr>> Read(Index from, Index to, std::size_t bytes_max) const override;
   void TrimCache(std::size_t bytes_max) override { driver_.TrimWindow(bytes_max); }
-  void Resize(const MemoryPlan& plan) override {
-    proposals_.set_budget_bytes(plan.client_bytes);
-    budget_.set_memory_limit(plan.flags.limit);
-  }
+  void Resize(const MemoryPlan& plan) override { proposals_.set_budget_bytes(plan.client_bytes); }
   io::ConnectionHandler* Accept(const io::Hello& hello) override;
   Takes TakesState(Index index, Term term) const override {
     return driver_.TakesSnapshot(index, term);
@@ -102,7 +100,7 @@ class RaftLog final : public node::Log {
  private:
   bool leads() const { return driver_.status().role == raft::Role::kLeader; }
   void TakeInput(Time now, Input input);
-  void Propose(Input::Writes writes, std::size_t refused_from_bytes);
+  void Propose(Input::Writes writes, node::LagVerdict::Admits admits);
   void ProposeOwnCommands(Time now, const Input& input);
   bool FitsQuota(const mvcc::CommandCost& cost);
   void NoteSenders(Time now, const std::vector<raft::Input>& arrived);
@@ -129,7 +127,7 @@ class RaftLog final : public node::Log {
   RaftDriver driver_;
   attach::Driver attach_;
   OwnCommands commands_;
-  Time behind_since_ = kNever;  // the store
+  SlowLeader slow_leader_{options_.election_timeout};
   LogBudget budget_;
   MemberChanges changes_;
   Silence silence_;

@@ -68,7 +68,7 @@ Status Voter::OpenStore(std::unique_ptr<mvcc::Store>& store, std::optional<BootL
       store, mvcc::Store::Open(std::move(engine), node::StoreTier::StoreOptions(
                                                       runtime_, options_.flags, options_.tuning)));
   const mvcc::ReadView& view = store->View(0);
-  boot.emplace(view.applied, view.term, BootWindowBytes(options_));
+  boot.emplace(view.applied, view.term, BootWindowBytes(options_), recovered_.hard_state.commit);
   store->Quiesce(0, true);
   return OkStatus();
 }
@@ -362,9 +362,11 @@ void Voter::Wire(const raft::BootState& boot, std::unique_ptr<mvcc::Store> store
   const RaftLog::Environment environment{core.turns(),   runtime_.host(), tier_->transport(),
                                          *storage_.disk, core.store(),    cluster_,
                                          directories_};
-  log_ = std::make_unique<RaftLog>(environment, LogOptions(), Rng(rng.Next()), std::move(raft),
-                                   std::move(wal));
-  log_->NoteEntries(boot.window);  // it has all that are not applied
+  RaftLog::Options options = LogOptions();
+  options.driver.applied = boot.applied;
+  log_ = std::make_unique<RaftLog>(environment, std::move(options), Rng(rng.Next()),
+                                   std::move(raft), std::move(wal));
+  log_->NoteEntries(raft::UnappliedEntries(boot));
   core.SetLog(*log_);
   log_->AddMetrics(tier_->metrics());
   const double quota = static_cast<double>(

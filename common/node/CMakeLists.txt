@@ -3,6 +3,7 @@ coppice_library(node
   SOURCES
     condition.cc
     condition_views.cc
+    lag.cc
     io_node.cc
     io_services.cc
     store_metrics.cc
@@ -16,8 +17,8 @@ coppice_library(node
     core/facts_board.cc
     core/idle_trim.cc
     core/join_progress.cc
+    core/lag_meter.cc
     core/peer_admission.cc
-    core/progress_check.cc
     core/replica_core.cc
     core/snapshot_planner.cc
     core/snapshot_sources.cc
@@ -78,16 +79,17 @@ coppice_test(node_test
   SOURCES
     access_control_test.cc
     condition_test.cc
+    lag_test.cc
     core/compaction_hasher_test.cc
     core/enrollment_test.cc
     core/facts_board_test.cc
     core/erase_pace_test.cc
     core/idle_trim_test.cc
     core/join_progress_test.cc
-    core/pace_check_test.cc
+    core/lag_meter_test.cc
     core/peer_admission_test.cc
     core/crash_recovery_test.cc
-    core/progress_check_test.cc
+    core/wait_times_test.cc
     core/replica_core_test.cc
     core/write_pipeline_test.cc
     core/rules_durability_test.cc

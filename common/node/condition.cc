@@ -3,8 +3,6 @@
 #include <tuple>
 #include <utility>
 
-#include "common/node/core/progress_check.h"
-
 namespace coppice::node {
 namespace {
 
@@ -18,14 +16,14 @@ Condition::Data DecideData(const Evidence& in) {
 // Readiness needs the registration, so that a client that asks any node for the members finds it.
 std::pair<Condition::State, const char*> DecideState(const Evidence& in, const Condition& known) {
   using State = Condition::State;
-  if (in.stall != nullptr) return {State::kStalled, in.stall};
+  const char* const trouble = Describe(in.trouble);
+  if (IsStall(in.trouble)) return {State::kStalled, trouble};
   const bool caught_up = in.had_round && in.registered && in.contact.current && !in.apply_blocked &&
                          !known.withholds_data();
-  const char* const too_slow = in.slow ? Condition::kTooSlow : nullptr;
-  if (caught_up) return {in.slow ? State::kSlow : State::kReady, too_slow};
+  if (caught_up) return {in.trouble == Trouble::kSlow ? State::kSlow : State::kReady, trouble};
   if (!known.has_leader) return {State::kNoLeader, Condition::kNoLeader};
   if (in.contact.cut_off != nullptr) return {State::kCutOff, in.contact.cut_off};
-  return {State::kCatchingUp, too_slow};
+  return {State::kCatchingUp, trouble};
 }
 
 }  // namespace
@@ -33,13 +31,13 @@ std::pair<Condition::State, const char*> DecideState(const Evidence& in, const C
 Condition DecideCondition(const Evidence& in) {
   const bool follows_etcd = in.attached && in.knows_leader;
   Condition out;
+  out.trouble = in.trouble;
   out.data = DecideData(in);
   // A slow etcd can delay the rounds for longer than this cluster's election timeouts.
   out.confirmed = in.contact.has_leader || (follows_etcd && in.had_round && in.recent_round);
-  out.has_leader = out.confirmed && in.knows_leader && in.stall == nullptr;
-  out.relays_to_etcd =
-      follows_etcd && in.contact.has_route &&
-      (in.stall == nullptr || std::string_view(in.stall) == ProgressCheck::kAwaitsEtcd);
+  out.has_leader = out.confirmed && in.knows_leader && !IsStall(in.trouble);
+  out.relays_to_etcd = follows_etcd && in.contact.has_route &&
+                       (!IsStall(in.trouble) || in.trouble == Trouble::kAwaitsEtcd);
   out.loading = in.loading;
   out.commit_stalled = in.commit_stalled;
   out.low_on_disk = in.low_on_disk;

@@ -4,6 +4,7 @@
 #include <string_view>
 
 #include "common/base/time.h"
+#include "common/node/lag.h"
 
 // How a voter or learner decides what it can serve. docs/operating/monitoring.md shows the result
 // as a table, and condition_views.h turns it into health checks and status reports. Every
@@ -37,11 +38,11 @@ struct ContactEvidence {
 // Condition is what a node can serve, and why not more.
 struct Condition {
   enum class State : std::uint8_t {
-    kStalled,  // it makes no progress (ProgressCheck)
+    kStalled,  // it makes no progress
     kNoLeader,
     kCutOff,      // it knows the leader, but cannot use it
     kCatchingUp,  // it is behind, too stale, or not in the registry
-    kSlow,        // it would be ready, but applies too slowly for linearizable reads (PaceCheck)
+    kSlow,        // it would be ready, but applies too slowly for linearizable reads
     kReady,
   };
   // What the store is good for. Before a restart the node may have enforced newer rules (ADR 0040)
@@ -54,10 +55,9 @@ struct Condition {
     kPresent,           // it has the cluster's data, though perhaps not the newest
   };
   static constexpr const char* kNoLeader = "no leader";
-  static constexpr const char* kTooSlow =
-      "this node applies entries too slowly, and is seconds behind the others";
 
   State state = State::kNoLeader;
+  Trouble trouble = Trouble::kNone;
   const char* fault = kNoLeader;  // why a linearizable read would not be answered
   Data data = Data::kRulesInDoubt;
   bool confirmed = true;        // it has heard from a leader lately
@@ -88,9 +88,8 @@ struct Evidence {
   bool had_data = false;  // at some time, also before a restart
   bool below_rules_floor = false;
   bool below_served_mark = false;
-  const char* stall = nullptr;  // ProgressCheck's verdict
-  bool slow = false;            // PaceCheck's
-  bool apply_blocked = false;   // the store takes no entries, or the node needs a snapshot
+  Trouble trouble = Trouble::kNone;  // DecideLag's verdict
+  bool apply_blocked = false;        // the store takes no entries, or the node needs a snapshot
   bool attached = false;
   bool recent_round = false;  // within the time that a slow etcd may delay one
   // As in Condition:

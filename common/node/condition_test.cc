@@ -9,7 +9,6 @@
 #include <vector>
 
 #include "common/node/condition_views.h"
-#include "common/node/core/progress_check.h"
 
 namespace coppice::node {
 namespace {
@@ -38,10 +37,12 @@ void ForAllEvidence(const std::function<void(const Evidence&)>& visit) {
   const std::vector<bool*> flags = {
       &in.contact.has_leader, &in.contact.current, &in.knows_leader,      &in.had_round,
       &in.registered,         &in.had_data,        &in.below_rules_floor, &in.below_served_mark,
-      &in.apply_blocked,      &in.commit_stalled,  &in.stopping,          &in.slow};
-  for (unsigned bits = 0; bits < 4U << flags.size(); ++bits) {
-    for (std::size_t i = 0; i < flags.size(); ++i) *flags[i] = (bits >> (i + 2) & 1) != 0;
-    in.stall = (bits & 1) != 0 ? "stall" : nullptr;
+      &in.apply_blocked,      &in.commit_stalled,  &in.stopping};
+  for (unsigned bits = 0; bits < 8U << flags.size(); ++bits) {
+    for (std::size_t i = 0; i < flags.size(); ++i) *flags[i] = (bits >> (i + 3) & 1) != 0;
+    in.trouble = (bits & 1) != 0   ? Trouble::kStandstill
+                 : (bits & 4) != 0 ? Trouble::kSlow
+                                   : Trouble::kNone;
     in.contact.cut_off = (bits & 2) != 0 ? "cut off" : nullptr;
     if (in.contact.cut_off != nullptr && in.contact.current) continue;
     SCOPED_TRACE(bits);
@@ -66,9 +67,13 @@ TEST(Condition, EachCauseHasItsStateAndItsReasons) {
       {[](Evidence& in) { in.stopping = true; }, State::kReady, "", "stopping"},
       // A learner that has lost its upstream is ready until it is too stale.
       {[](Evidence& in) { in.contact.has_leader = false; }, State::kReady, "", ""},
-      {[](Evidence& in) { in.slow = true; }, State::kSlow, Condition::kTooSlow, ""},
-      {[](Evidence& in) { in.slow = in.apply_blocked = true; }, State::kCatchingUp,
-       Condition::kTooSlow, kNotCaughtUp},
+      {[](Evidence& in) { in.trouble = Trouble::kSlow; }, State::kSlow, Describe(Trouble::kSlow),
+       ""},
+      {[](Evidence& in) {
+         in.trouble = Trouble::kSlow;
+         in.apply_blocked = true;
+       },
+       State::kCatchingUp, Describe(Trouble::kSlow), kNotCaughtUp},
       {[](Evidence& in) { in.contact.current = false; }, State::kCatchingUp, "", kNotCaughtUp},
       {[](Evidence& in) { in.had_round = false; }, State::kCatchingUp, "", kNotCaughtUp},
       {[](Evidence& in) { in.registered = false; }, State::kCatchingUp, "", kNotCaughtUp},
@@ -78,7 +83,8 @@ TEST(Condition, EachCauseHasItsStateAndItsReasons) {
        "wall", ""},
       {[](Evidence& in) { in.contact = {}; }, State::kNoLeader, "no leader", ""},
       {[](Evidence& in) { in = {}; }, State::kNoLeader, "no leader", api::kNoDataYet},
-      {[](Evidence& in) { in.stall = "disk"; }, State::kStalled, "disk", "disk"},
+      {[](Evidence& in) { in.trouble = Trouble::kLogFull; }, State::kStalled,
+       Describe(Trouble::kLogFull), Describe(Trouble::kLogFull)},
   };
   for (const Case& each : cases) {
     SCOPED_TRACE(&each - cases.data());
@@ -119,11 +125,11 @@ TEST(Condition, AllViewsAgreeOnAnyEvidence) {
     EXPECT_EQ(health.hang, "") << "no condition fails /livez";
     EXPECT_EQ(condition.withholds_data(), in.below_rules_floor || in.below_served_mark);
     EXPECT_FALSE(condition.withholds_data() && (told.ready || told.has_state));
-    EXPECT_FALSE(in.slow && !in.stopping && health.no_quorum.empty());
-    EXPECT_EQ(condition.stalled(), in.stall != nullptr);
+    EXPECT_FALSE(in.trouble == Trouble::kSlow && !in.stopping && health.no_quorum.empty());
+    EXPECT_EQ(condition.stalled(), IsStall(in.trouble));
     if (!condition.stalled()) return;
     EXPECT_FALSE(health.has_leader || condition.serves_hasleader());
-    EXPECT_THAT(StatusErrorsOf(facts), testing::Contains("stall"));
+    EXPECT_THAT(StatusErrorsOf(facts), testing::Contains(Describe(in.trouble)));
   });
 }
 
@@ -134,22 +140,23 @@ TEST(Condition, AnAttachedNodeToleratesASlowEtcd) {
   EXPECT_FALSE(DecideCondition(in).confirmed);
   in.attached = true;
   EXPECT_TRUE(DecideCondition(in).confirmed);
-  in.stall = ProgressCheck::kAwaitsEtcd;
+  in.trouble = Trouble::kAwaitsEtcd;
   EXPECT_TRUE(DecideCondition(in).relays_to_etcd);
-  in.stall = "disk";
+  in.trouble = Trouble::kLogFull;
   EXPECT_FALSE(DecideCondition(in).relays_to_etcd);
 }
 
 TEST(Condition, TheMostUsefulSymptomIsTheReason) {
-  const auto reasons = [](const char* stall, const Symptoms& symptoms) {
-    const api::HealthStatus health = HealthStatusOf(FactsFrom({.stall = stall}), symptoms);
+  const auto reasons = [](Trouble trouble, const Symptoms& symptoms) {
+    const api::HealthStatus health = HealthStatusOf(FactsFrom({.trouble = trouble}), symptoms);
     return health.no_quorum + ", " + health.not_serving;
   };
-  EXPECT_EQ(reasons(nullptr, {.join = "join"}), "join, join");
-  EXPECT_EQ(reasons(ProgressCheck::kAwaitsSnapshot, {.join = "join"}), "join, join");
-  EXPECT_EQ(reasons("disk", {.join = "join"}), "disk, disk");
-  EXPECT_EQ(reasons("disk", {.memory = "memory"}), "disk, memory");
-  EXPECT_EQ(reasons("disk", {.memory = "memory", .obstacle = "kept"}), "kept, kept");
+  EXPECT_EQ(reasons(Trouble::kNone, {.join = "join"}), "join, join");
+  EXPECT_EQ(reasons(Trouble::kAwaitsSnapshot, {.join = "join"}), "join, join");
+  const std::string disk = Describe(Trouble::kLogFull);
+  EXPECT_EQ(reasons(Trouble::kLogFull, {.join = "join"}), disk + ", " + disk);
+  EXPECT_EQ(reasons(Trouble::kLogFull, {.memory = "memory"}), disk + ", memory");
+  EXPECT_EQ(reasons(Trouble::kLogFull, {.memory = "memory", .obstacle = "kept"}), "kept, kept");
   const Facts ready = FactsFrom(HealthyEvidence());
   EXPECT_EQ(HealthStatusOf(ready, {.memory = "memory", .join = "join"}).not_serving, "");
   EXPECT_EQ(HealthStatusOf(ready, {.starting = true}).not_serving, "starting");

@@ -2,9 +2,6 @@
 
 #include <fmt/format.h>
 
-#include <string_view>
-
-#include "common/node/core/progress_check.h"
 #include "common/node/services/response.h"
 
 namespace coppice::node {
@@ -13,8 +10,7 @@ namespace {
 // A join explains why a node is unready. Any other stall, such as a full disk, needs the operator.
 bool ShowsJoin(const Condition& condition, const Symptoms& symptoms) {
   if (symptoms.join.empty() || condition.ready() || condition.stopping) return false;
-  return !condition.stalled() ||
-         std::string_view(condition.fault) == ProgressCheck::kAwaitsSnapshot;
+  return !condition.stalled() || condition.trouble == Trouble::kAwaitsSnapshot;
 }
 
 std::string WhyNotServing(const Condition& condition, const Symptoms& symptoms) {

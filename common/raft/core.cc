@@ -88,6 +88,10 @@ std::optional<Condition> Core::ConditionOf(NodeId member, Time now) const {
   return impl_->ConditionOf(member, now);
 }
 
+NodeId Core::FasterVoter(Micros wait, Time now) const {
+  return impl_->FasterVoter(wait, now);
+}
+
 Term Core::TermAt(Index index) const {
   return impl_->log().TermAt(index);
 }
@@ -110,14 +114,13 @@ Core::Impl::Impl(const Config& config, const BootState& boot, Rng rng, Time now)
       log_(boot),
       commit_(std::max(boot.applied, std::min(boot.hard_state.commit, boot.last_index))),
       durable_(boot.last_index),
-      handed_(boot.applied),
+      handed_(std::max(boot.applied, log_.first_in_window() - 1)),
       applied_(boot.applied),
       pulse_(config.heartbeat_interval, config.election_timeout),
       now_(now) {
   configurations_.emplace_back(boot.applied, boot.configuration);
-  for (const EntryPtr& entry : boot.window) {
-    const bool fresh = entry->index() > boot.applied;
-    if (fresh && entry->kind() == RecordKind::kConfiguration) ConfigurationAppended(*entry);
+  for (const EntryPtr& entry : UnappliedEntries(boot)) {
+    if (entry->kind() == RecordKind::kConfiguration) ConfigurationAppended(*entry);
   }
   Follower follower;
   follower.election_at = DrawElectionTime();

@@ -44,7 +44,6 @@ struct OwnHealth {  // holds until the next one
   Health health;
   Micros sync_age = 0;      // of the running log sync, if that is slow
   bool saves_vote = false;  // the term or vote waits for a slow sync
-  Micros apply_wait = 0;    // of committed entries, if that has been slow for a while
   bool operator==(const OwnHealth&) const = default;
 };
 struct Proposal {           // encoded and checksummed by the io loop
@@ -155,7 +154,8 @@ struct FetchSnapshot {
 // What the driver must do, in this order where it matters: hard_state and append go to the log in
 // one write; send_now leaves at once; send_after_durable leaves only after a sync that covers that
 // write; then the driver inputs Appended{term, index} of the last entry synced. `apply` holds
-// committed entries that are durable here, each index once, in order.
+// committed entries that are durable here, each index once, in order, except for those before
+// BootState::window.
 struct Output {
   std::optional<HardState> hard_state;
   // May overwrite: the log drops what it held from the first index on.
@@ -225,6 +225,9 @@ class Core {
   // silent for an election timeout. One that has reported no trouble in this term counts as
   // healthy.
   std::optional<Condition> ConditionOf(NodeId member, Time now) const;
+  // A voter that applies entries much sooner than after `wait`. 0 if there is none, or if this node
+  // does not lead or is handing over already.
+  NodeId FasterVoter(Micros wait, Time now) const;
   // Whether a fetched snapshot is still needed. To be asked right before it replaces state and log,
   // with no write outstanding and no other step before SnapshotSaved: entries that were
   // acknowledged must not be thrown away for a snapshot that came late.

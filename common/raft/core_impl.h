@@ -31,6 +31,7 @@ class Core::Impl {
   Index MatchOf(NodeId member) const;
   std::optional<std::uint64_t> LagOf(NodeId member, Time now) const;
   std::optional<Condition> ConditionOf(NodeId member, Time now) const;
+  NodeId FasterVoter(Micros wait, Time now) const;
   // The newest in the log, committed or not.
   const Configuration& configuration() const { return configurations_.back().second; }
   Index configuration_index() const { return configurations_.back().first; }
@@ -116,9 +117,6 @@ class Core::Impl {
   void SendEntriesToAll(Leader& leader);
   // `extra`: appends that may be in flight beyond the usual window.
   void SendEntries(Leader& leader, NodeId to, Progress& peer, int extra = 0);
-  // The size of the next append to `to`; 0 while its appends are paused.
-  std::size_t AppendBytesMax(const Leader& leader, NodeId to, const Progress& peer) const;
-  bool CommitsNeed(const Leader& leader, NodeId member) const;
   void SendOneAppend(Leader& leader, NodeId to, Progress& peer, std::vector<EntryPtr> entries);
   // An append without entries: a heartbeat, a read probe, a commit index.
   void SendEmpty(Leader& leader, NodeId to, Progress& peer);
@@ -179,7 +177,6 @@ class Core::Impl {
       pulse_term_;  // that leader's: if it speaks again after a false alarm, it is known to be late
   std::uint64_t silent_leaders_ = 0;
   OwnHealth own_;
-  HandOverBackoff slow_hand_overs_;
   Time resumed_at_ = 0;  // of the last pause that extended a timeout
   // Until then, a request to fetch a snapshot may have been sent before the leader heard of the one
   // just installed. A leader that does need a newer one asks again.

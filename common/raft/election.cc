@@ -255,7 +255,6 @@ void Core::Impl::CountElectionVotes() {
 
 void Core::Impl::BecomeLeader() {
   if (pulse_.stopped()) ++silent_leaders_;
-  if (own_.apply_wait > 0) slow_hand_overs_.ElectedWhileSlow(now_);
   pulse_.Reset(now_);
   Leader next;
   for (const NodeId id : MembersOf(configuration())) {

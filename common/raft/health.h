@@ -31,17 +31,11 @@ constexpr Micros SlowDelay(Micros election_timeout) {
   return kFasterBy * DelayStep(election_timeout);
 }
 
-// Health is what a follower reports to its leader. It affects who leads and how fast entries are
-// sent, and never safety.
+// Health is what a follower reports to its leader. It affects who leads, and never safety.
 struct Health {
   Condition condition = Condition::kHealthy;
   Micros sync_max = 0;   // the longest recent log sync, including a running one; 0 if all were fast
   Micros apply_max = 0;  // likewise, of the wait between an entry's commit and its apply
-  bool backlog_full = false;        // too many committed entries wait to be applied
-  std::uint64_t applied_bytes = 0;  // since the process started; 0 unless the backlog is full
-
-  // What a release before 0.16 can decode.
-  Health WithoutApply() const { return {condition, sync_max}; }
   bool operator==(const Health&) const = default;
 };
 

@@ -14,8 +14,6 @@ namespace {
 
 // How long peers may go without the commit index while appends are under way that could carry it.
 constexpr Micros kCommitDelayMax = kMillisecond;
-// A voter whose log syncs take this many election timeouts cannot commit writes in time.
-constexpr int kHungSyncTimeouts = 3;
 
 bool FitsUncommitted(std::size_t uncommitted, std::size_t bytes, const Config& config) {
   return uncommitted == 0 || uncommitted + bytes <= config.uncommitted_bytes_max;
@@ -148,8 +146,6 @@ void Core::Impl::SendEntriesToAll(Leader& leads) {
 
 void Core::Impl::SendEntries(Leader& leads, NodeId to, Progress& peer, int extra) {
   while (peer.next() <= log_.last_index()) {
-    const std::size_t bytes_max = AppendBytesMax(leads, to, peer);
-    if (bytes_max == 0) return;
     if (!peer.CanSend(config_.appends_in_flight_max + extra)) {
       const Time paced_at = peer.PacedAt(config_.appends_in_flight_max, now_);
       if (paced_at > now_) {
@@ -163,38 +159,15 @@ void Core::Impl::SendEntries(Leader& leads, NodeId to, Progress& peer, int extra
     }
     std::vector<EntryPtr> entries;
     if (peer.next() >= log_.first_in_window()) {
-      log_.Copy(peer.next(), log_.last_index(), bytes_max, entries);
+      log_.Copy(peer.next(), log_.last_index(), config_.append_bytes_max, entries);
     } else if (peer.state() == Progress::State::kReplicate) {
       peer.Reading();
       const Index last = log_.first_in_window() - 1;
-      out_->read_log.push_back({to, peer.next(), last, bytes_max});
+      out_->read_log.push_back({to, peer.next(), last, config_.append_bytes_max});
       return;
     }
     SendOneAppend(leads, to, peer, std::move(entries));
   }
-}
-
-// A member whose backlog is full gets entries only if commits need it. It then catches up at once,
-// and gets new entries as it applies old ones (docs/internals/adr/0060-slow-voters.md).
-std::size_t Core::Impl::AppendBytesMax(const Leader& leads, NodeId to, const Progress& peer) const {
-  const std::size_t usual = config_.append_bytes_max;
-  if (!peer.health.backlog_full || (leads.transfer && leads.transfer->to == to)) return usual;
-  if (!CommitsNeed(leads, to)) return 0;
-  if (peer.next() <= commit_) return usual;
-  return std::min(usual, static_cast<std::size_t>(std::max<std::int64_t>(peer.credit, 0)));
-}
-
-// Whether the working voters that are ahead of `member` fall short of a quorum.
-bool Core::Impl::CommitsNeed(const Leader& leads, NodeId member) const {
-  const auto position = [&](NodeId id) { return std::pair(leads.peers.at(id).match(), id); };
-  return IsVoter(configuration(), member) && !IsQuorum(configuration(), [&](NodeId id) {
-           if (id == config_.id) return true;
-           const std::optional<Health> health = SuccessorsOf(leads, now_).HealthOf(id);
-           return health && leads.peers.at(id).state() == Progress::State::kReplicate &&
-                  health->sync_max < kHungSyncTimeouts * config_.election_timeout &&
-                  !(health->backlog_full && health->condition >= Condition::kStuck) &&
-                  position(id) > position(member);
-         });
 }
 
 void Core::Impl::SendOneAppend(Leader& leads, NodeId to, Progress& peer,
@@ -202,9 +175,6 @@ void Core::Impl::SendOneAppend(Leader& leads, NodeId to, Progress& peer,
   const Index last = peer.next() - 1 + entries.size();
   std::size_t bytes = 0;
   for (const EntryPtr& entry : entries) bytes += entry->record().size();
-  if (peer.health.backlog_full && peer.next() > commit_) {
-    peer.credit -= static_cast<std::int64_t>(bytes);
-  }
   Append* append = UnsentAppend(to);
   if (append == nullptr || !append->entries.empty() || append->prev_index != peer.next() - 1) {
     SendNow(to, Append{});
@@ -319,9 +289,8 @@ void Core::Impl::On(NodeId from, const HealthReport& m) {
   Leader* leads = leader();
   if (leads == nullptr || !leads->peers.contains(from)) return;
   Progress& peer = leads->peers.at(from);
-  const bool was_full = peer.health.backlog_full;
-  peer.Reported(m.health, now_);
-  if (was_full) SendEntries(*leads, from, peer);
+  peer.health = m.health;
+  peer.contact = peer.health_at = now_;
 }
 
 void Core::Impl::AdvanceLeaderCommit(Leader& leads) {

@@ -15,7 +15,8 @@ Log::Log(const BootState& boot)
       window_(boot.window.begin(), boot.window.end()) {
   COPPICE_CHECK(boot.applied <= boot.last_index, "the state is ahead of the log");
   COPPICE_CHECK(boot.applied >= boot.snapshot_index, "entries to apply are gone");
-  COPPICE_CHECK(first_in_window() <= boot.applied + 1, "the window misses entries to apply");
+  COPPICE_CHECK(first_in_window() <= std::max(boot.applied, boot.hard_state.commit) + 1,
+                "the window misses uncommitted entries");
   for (const EntryPtr& entry : window_) window_bytes_ += entry->record().size();
 }
 

@@ -79,13 +79,14 @@ void Core::Impl::On(const ResignLeadership&) {
 
 void Core::Impl::HandOverIfUnhealthy(Leader& leads) {
   if (own_.health == Health() || leads.transfer || now_ < leads.hand_over_from) return;
-  const Successors successors = SuccessorsOf(leads, now_);
-  StartTransfer(leads, successors.Healthier(own_, durable_));
-  if (!leads.transfer && slow_hand_overs_.Allows(now_)) {
-    StartTransfer(leads, successors.Faster(own_));
-    if (leads.transfer) slow_hand_overs_.Attempted(now_, config_.election_timeout);
-  }
+  StartTransfer(leads, SuccessorsOf(leads, now_).Healthier(own_, durable_));
   if (leads.transfer) leads.hand_over_from = leads.transfer->abort_at + config_.election_timeout;
+}
+
+NodeId Core::Impl::FasterVoter(Micros wait, Time now) const {
+  const auto* leads = std::get_if<Leader>(&role_);
+  if (leads == nullptr || leads->transfer) return NodeId();
+  return SuccessorsOf(*leads, now).Faster(own_.health.condition, wait);
 }
 
 void Core::Impl::StartTransfer(Leader& leads, NodeId to) {

@@ -23,10 +23,10 @@ class Writer {
   void operator()(const Health& health) {
     Fixed(static_cast<std::uint8_t>(health.condition));
     Fixed(static_cast<std::uint64_t>(health.sync_max));
-    if (health == health.WithoutApply()) return;
+    if (health.apply_max == 0) return;
     Fixed(static_cast<std::uint64_t>(health.apply_max));
-    (*this)(health.backlog_full);
-    Fixed(health.applied_bytes);
+    Fixed(std::uint8_t{0});  // 0.16 requires these two reserved fields
+    Fixed(std::uint64_t{0});
   }
   void operator()(const std::vector<EntryPtr>& entries) {
     Fixed(static_cast<std::uint32_t>(entries.size()));
@@ -64,9 +64,10 @@ class Reader {
     ok_ = ok_ && health.condition <= Condition::kOutOfSpace;
     if (bytes_.empty()) return;
     health.apply_max = Delay();
-    (*this)(health.backlog_full);
-    Fixed(health.applied_bytes);
-    ok_ = ok_ && health != health.WithoutApply();
+    std::uint8_t reserved_flag = 0;
+    std::uint64_t reserved_count = 0;
+    Fixed(reserved_flag);
+    Fixed(reserved_count);
   }
   void operator()(std::vector<EntryPtr>& entries) {
     std::uint32_t count = 0;

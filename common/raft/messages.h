@@ -65,8 +65,6 @@ struct SnapshotReply {
   bool ok = false;
 };
 // A follower sends this while it is not healthy, and while a large append keeps it from answering.
-// Only peers of kHealthVersion or later can decode it, and those before 0.16 only
-// Health::WithoutApply.
 struct HealthReport {
   Term term;
   Health health;

@@ -82,16 +82,18 @@ TEST(Messages, CutOrPaddedBytesAreRefused) {
 }
 
 TEST(Messages, OnlyASlowApplyLengthensAHealthReport) {
-  const Health slow{Condition::kStuck, 1, 2, true, 3};
+  const Health slow{Condition::kStuck, 1, 2};
   const std::string bytes = EncodeMessage(HealthReport{Term(8), slow});
-  const std::string old = EncodeMessage(HealthReport{Term(8), slow.WithoutApply()});
+  const std::string old = EncodeMessage(HealthReport{Term(8), {slow.condition, slow.sync_max}});
   EXPECT_EQ(old.size(), 18U);
   EXPECT_EQ(bytes.size(), 35U);
   Message out;
   ASSERT_TRUE(DecodeMessage(bytes, out));
   EXPECT_EQ(std::get<HealthReport>(out).health, slow);
   EXPECT_FALSE(DecodeMessage(bytes.substr(0, 34), out));
-  EXPECT_FALSE(DecodeMessage(old + std::string(17, '\0'), out));
+  // A voter of 0.16 may set the reserved fields.
+  ASSERT_TRUE(DecodeMessage(bytes.substr(0, 26) + std::string(9, '\1'), out));
+  EXPECT_EQ(std::get<HealthReport>(out).health, slow);
 }
 
 TEST(Messages, AFlippedBitInARecordIsRefused) {

@@ -10,8 +10,6 @@ constexpr int kPacedAppends = 8;
 constexpr std::size_t kPacedBytesMax = 10U << 20;  // in flight; a connection buffers 16 MiB
 constexpr std::size_t kInFlightMax = 128;
 constexpr Micros kDistant = kPacedAppends * kMillisecond;
-// Lets small writes pass a voter that applies nothing for a while.
-constexpr std::uint64_t kCreditMax = 8U << 20;
 
 }  // namespace
 
@@ -88,19 +86,6 @@ void Progress::Become(State state) {
   probing_ = false;
   reading_ = false;
   in_flight_.clear();
-}
-
-// The peer earns half of what it applies, so that its backlog shrinks.
-void Progress::Reported(const Health& report, Time now) {
-  if (!health.backlog_full) {
-    credit = kCreditMax;
-  } else if (report.applied_bytes > health.applied_bytes) {
-    const std::uint64_t earned =
-        std::min((report.applied_bytes - health.applied_bytes) / 2, kCreditMax);
-    credit = std::min<std::int64_t>(credit + static_cast<std::int64_t>(earned), kCreditMax);
-  }
-  health = report;
-  contact = health_at = now;
 }
 
 void Progress::SentRound(std::uint64_t round, Time now) {

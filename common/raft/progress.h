@@ -87,9 +87,7 @@ class Progress {
   Micros srtt = 0;                // smoothed round trip; 0 = not measured
   Health health;                  // as last reported...
   Time health_at = 0;             // ...at this time
-  std::int64_t credit = 0;        // bytes of new entries that it may get while its backlog is full
 
-  void Reported(const Health& report, Time now);
   // A follower repeats its report while the trouble lasts. Its last, healthy one may be lost.
   bool ReportLapsed(Micros election_timeout) const {
     return contact - health_at >= election_timeout;

@@ -8,9 +8,6 @@
 namespace coppice::raft {
 namespace {
 
-constexpr int kSlowPauseTimeoutsMin = 10;
-constexpr int kSlowPauseTimeoutsMax = 300;
-
 // About how long a write would wait if that voter led.
 Micros DelayOf(const Health& health) {
   return std::max(health.sync_max, health.apply_max);
@@ -84,23 +81,15 @@ NodeId Successors::Healthier(const OwnHealth& own, Index durable) const {
   });
 }
 
-NodeId Successors::Faster(const OwnHealth& own) const {
-  const Condition worst =
-      std::clamp(own.health.condition, Condition::kLowOnDisk, Condition::kShortOfSpace);
+NodeId Successors::Faster(Condition own, Micros wait) const {
+  const Condition worst = std::clamp(own, Condition::kLowOnDisk, Condition::kShortOfSpace);
   return BestVoter(*this, [&](NodeId id, const Health& health) {
     // A voter that lacks the entries has not shown how fast it applies them.
     const bool has_entries = leader.peers.at(id).match() >= std::max(commit, leader.term_start);
     // Its delay was rounded down.
     const Micros delay = DelayOf(health) + DelayStep(election_timeout);
-    return has_entries && health.condition <= worst && delay * kFasterBy <= own.apply_wait;
+    return has_entries && health.condition <= worst && delay * kFasterBy <= wait;
   });
-}
-
-void HandOverBackoff::Attempted(Time now, Micros election_timeout) {
-  const Micros pause_max = kSlowPauseTimeoutsMax * election_timeout;
-  if (now - allowed_at_ >= pause_max) pause_ = 0;
-  pause_ = std::clamp(2 * pause_, kSlowPauseTimeoutsMin * election_timeout, pause_max);
-  allowed_at_ = now + pause_;
 }
 
 }  // namespace coppice::raft

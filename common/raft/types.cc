@@ -49,4 +49,12 @@ bool DecodeConfiguration(std::string_view bytes, Configuration& out) {
   return whole;
 }
 
+std::vector<EntryPtr> UnappliedEntries(const BootState& boot) {
+  std::vector<EntryPtr> entries = boot.landmarks;
+  for (const EntryPtr& entry : boot.window) {
+    if (entry->index() > boot.applied) entries.push_back(entry);
+  }
+  return entries;
+}
+
 }  // namespace coppice::raft

@@ -45,14 +45,21 @@ struct TermRun {
 // What a node knows when it starts.
 struct BootState {
   HardState hard_state;
-  Configuration configuration;  // as of `applied`; later ones are found in `window`
+  Configuration configuration;  // as of `applied`; later ones are among UnappliedEntries
   Index snapshot_index;         // entries up to here are in the state only; 0 = the log begins at 1
   Term snapshot_term;
-  Index last_index;              // of the durable log
-  std::vector<TermRun> terms;    // of (snapshot_index, last_index]
-  std::vector<EntryPtr> window;  // the newest entries, contiguous up to last_index; must include
-                                 // everything after `applied`
+  Index last_index;            // of the durable log
+  std::vector<TermRun> terms;  // of (snapshot_index, last_index]
+  // The newest entries, contiguous up to last_index. It must include those that are neither applied
+  // nor committed. If it leaves out others that are not applied, the driver gives them to the
+  // store.
+  std::vector<EntryPtr> window;
+  // Of those that it leaves out, the ones that count before they are applied, in order.
+  std::vector<EntryPtr> landmarks;
   Index applied;  // of the state store; at most last_index, else the node must not start
 };
+
+// Returns the landmarks, and the window's entries after `applied`.
+std::vector<EntryPtr> UnappliedEntries(const BootState& boot);
 
 }  // namespace coppice::raft

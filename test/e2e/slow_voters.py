@@ -1,9 +1,12 @@
 #!/usr/bin/env python3
-"""A voter that applies slowly does not lead, and its log stays bounded. `long` runs the cases that write much."""
+"""A voter that applies slowly counts for the quorum, but does not lead. `long` runs the cases that write much."""
 
 import contextlib
+import pathlib
+import re
 import subprocess
 import sys
+import time
 
 import harness
 from harness import etcdctl, eventually
@@ -12,6 +15,7 @@ from support.releases import make_leader
 
 VOTERS = ["v1", "v2", "v3"]
 SLOW = "apply.before delay=500"
+HAND_OVER = "handing leadership over"
 MIB = 1 << 20
 
 
@@ -69,7 +73,7 @@ def successor_keeps_up(cluster):
 def slow_leader_hands_over(cluster):
     arm(cluster, "v1", SLOW)
     eventually(lambda: put(cluster, "v2", 400) or harness.leader(cluster) != "v1", 30)
-    assert "ms to be applied" in cluster.log_text("v1") and "handing leadership over" in cluster.log_text("v1")
+    assert "ms to be applied" in cluster.log_text("v1") and HAND_OVER in cluster.log_text("v1")
 
 
 def equally_slow_voters_keep_their_leader(cluster):
@@ -97,22 +101,81 @@ def log_is_bounded(cluster):
     assert len(hashes) == 1
 
 
-def paused_voter_replaces_a_dead_one(cluster):
-    arm(cluster, "v2", "apply.before delay=4000")
-    eventually(lambda: put(cluster, "v1", 200, 100000) or
-               metric(cluster, "v1", "coppice_log_entries") > metric(cluster, "v2", "coppice_log_entries") + 150)
+def outrun(cluster):
+    """v2 applies slowly while 10 MB of keys are overwritten, until the leader has truncated its log."""
+    arm(cluster, "v2", "apply.before delay=1000")
+    for _ in range(8):
+        put(cluster, "v1", 500, 100000)
+        compact(cluster, "v1")
+
+
+def slow_voter_replaces_a_dead_one(cluster):
+    outrun(cluster)
     cluster.kill("v3")
     etcdctl(cluster.node("v1").client, "put", "k", "v")
-    assert behind(cluster, "v2") > 150, "the put waited for the backlog"
+    # The leader may be v2 for a moment, but must not stay so.
+    cluster.kill("v1")
+    cluster.start("v1")
+    eventually(lambda: etcdctl.run(cluster.node("v1").client, "put", "k", "v", "--command-timeout=2s").returncode == 0)
 
 
-def slow_voters_slow_the_writes(cluster):
+def stalled_voter_makes_a_quorum(cluster):
+    arm(cluster, "v2", "apply.before delay=10000")
+    put(cluster, "v1", 1000, 100000)
+    cluster.kill("v3")
+    etcdctl(cluster.node("v1").client, "put", "k", "v")
+    assert behind(cluster, "v2") > 0, "the put waited for the backlog"
+
+
+def slow_voters_delay_no_write(cluster):
     for name in VOTERS[1:]:
         arm(cluster, name, SLOW)
     for _ in range(3):
         put(cluster, "v1", 400, 100000)
         compact(cluster, "v1")
-        assert min(behind(cluster, name) for name in VOTERS[1:]) * 100000 < 64 * MIB
+    eventually(lambda: all(metric(cluster, name, "coppice_snapshots_installed_total") for name in VOTERS[1:]))
+
+
+def restart_leaves_the_backlog_on_disk(cluster):
+    arm(cluster, "v2", "apply.before delay=60000")
+    for _ in range(8):
+        put(cluster, "v1", 500, 100000)
+        compact(cluster, "v1")
+    eventually(lambda: metric(cluster, "v2", "coppice_log_bytes") > 380 * MIB)
+    cluster.kill("v2")
+    cluster.start("v2")
+    cluster.wait_ready(["v2"])
+    eventually(lambda: behind(cluster, "v2") <= 0, 60)
+    status = pathlib.Path(f"/proc/{cluster.pid('v2')}/status").read_text(encoding="utf-8")
+    assert int(re.search(r"VmHWM:\s*(\d+)", status).group(1)) < 256 << 10, status
+
+
+def hand_overs_back_off(cluster):
+    """Leading is what makes a voter slow, and the followers are a little slow too."""
+    seen = {name: [] for name in VOTERS}  # when each voter handed over
+    earlier = {name: cluster.log_text(name).count(HAND_OVER) for name in VOTERS}
+    leader, writer, end = None, None, time.monotonic() + 40
+    try:
+        while time.monotonic() < end:
+            if (current := harness.leader(cluster)) != leader:
+                leader = current
+                for name in VOTERS:
+                    arm(cluster, name, f"apply.before delay={1500 if name == leader else 230}")
+            if not writer or writer.poll() is not None:
+                writer = etcdctl.start(cluster.node(leader).client, "put", "k", "v", stdout=subprocess.DEVNULL,
+                                       stderr=subprocess.DEVNULL)
+            for name in VOTERS:
+                if cluster.log_text(name).count(HAND_OVER) > earlier[name] + len(seen[name]):
+                    seen[name].append(time.monotonic())
+            time.sleep(0.1)
+    finally:
+        if writer:
+            writer.kill()
+            writer.wait()
+    assert sum(map(len, seen.values())) >= 3, seen
+    for times in seen.values():
+        for count, (before, after) in enumerate(zip(times, times[1:])):
+            assert after - before > 5 * 2**count - 2, f"the pauses must be 5, 10 and 20 s: {seen}"
 
 
 def main():
@@ -124,12 +187,17 @@ def main():
     small = "--memory-limit=256MiB"
     if sys.argv[1:] == ["long"]:
         case("a slow follower's log is bounded, and a snapshot follows", log_is_bounded, small, learners=1)
-        case("two slow followers slow the writes, and fail none", slow_voters_slow_the_writes, small)
+        case("two slow followers skip ahead, and fail no write", slow_voters_delay_no_write, small)
+        case("a follower that the leader's log has passed makes a quorum", slow_voter_replaces_a_dead_one,
+             "--memory-limit=1GiB")
+        case("a restart leaves the backlog on disk", restart_leaves_the_backlog_on_disk, small)
+        case("hand-overs back off while leading makes each voter slow", hand_overs_back_off, "--election-timeout=500",
+             "--heartbeat-interval=50")
         case("equally slow voters keep their leader", equally_slow_voters_keep_their_leader)
     else:
         case("a leader that stops hands over to the voter that keeps up", successor_keeps_up)
         case("a slow leader hands over", slow_leader_hands_over)
-        case("a paused voter makes a quorum when the other dies", paused_voter_replaces_a_dead_one, small)
+        case("a voter that applies nothing makes a quorum when the other dies", stalled_voter_makes_a_quorum, small)
     return results.close()
 
 

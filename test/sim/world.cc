@@ -281,7 +281,8 @@ void World::AfterTurn(Machine& machine) {
     durability_.Turned(machine.name(), *voter);
     elections_.Turned(*machine.process(), *voter);
     if (!voter->tier().facts().alarms.empty()) coverage_.Add("turns-under-an-alarm");
-    if (voter->tier().core().applier().behind()) coverage_.Add("entries-left-in-the-log");
+    if (voter->tier().core().applier().overflow_bytes() > 0)
+      coverage_.Add("entries-left-in-the-log");
     if (safety_.leader() != term_leader_) {
       term_leader_ = safety_.leader();
       if (plan_.regions.Of(machine.host()) != 0) coverage_.Add("leaders-in-a-far-region");

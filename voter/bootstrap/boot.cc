@@ -3,6 +3,9 @@
 #include <algorithm>
 #include <utility>
 
+#include "common/mvcc/types/stamp_entry.h"
+#include "common/state/machine.h"
+
 namespace coppice::voter {
 
 void BootLog::Replay(const EntryPtr& entry) {
@@ -11,13 +14,26 @@ void BootLog::Replay(const EntryPtr& entry) {
   }
   window_.push_back(entry);
   bytes_ += entry->record().size();
-  while (bytes_ > window_bytes_ && window_[begin_]->index() <= applied_) {
+  while (bytes_ > window_bytes_ && window_[begin_]->index() <= std::max(applied_, commit_)) {
+    if (window_[begin_]->index() > applied_) NoteLandmark(window_[begin_]);
     bytes_ -= window_[begin_]->record().size();
     window_[begin_++].reset();
   }
   if (begin_ > window_.size() / 2) {
     window_.erase(window_.begin(), window_.begin() + static_cast<std::ptrdiff_t>(begin_));
     begin_ = 0;
+  }
+}
+
+// Raft and RaftLog::NoteEntries need the newest entry of each of these kinds.
+void BootLog::NoteLandmark(const EntryPtr& entry) {
+  using Kind = bool (*)(const Entry&);
+  const Kind configuration = [](const Entry& e) { return e.kind() == RecordKind::kConfiguration; };
+  for (const Kind is : {configuration, state::ChangesLeasedPrefixes, state::ChangesAttachment,
+                        mvcc::IsStampEntry}) {
+    if (!is(*entry)) continue;
+    std::erase_if(landmarks_, [is](const EntryPtr& older) { return is(*older); });
+    landmarks_.push_back(entry);
   }
 }
 
@@ -38,6 +54,7 @@ raft::BootState BootLog::Finish(const wal::Recovered& recovered,
   boot.last_index = recovered.last_index;
   boot.terms = std::move(terms_);
   boot.window.assign(window_.begin() + static_cast<std::ptrdiff_t>(begin_), window_.end());
+  boot.landmarks = std::move(landmarks_);
   boot.applied = applied_;
   if (recovered.first_index > Index(1)) BeginAt(recovered.first_index, boot);
   return boot;

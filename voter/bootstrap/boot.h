@@ -11,12 +11,12 @@
 namespace coppice::voter {
 
 // Gathers what a Raft core needs of its log while the log is replayed: the newest entries in
-// memory, everything behind `applied` included, and the terms of all.
+// memory, everything that may be uncommitted included, and the terms of all.
 class BootLog {
  public:
-  // `term` is that of the entry `applied`.
-  BootLog(Index applied, Term term, std::size_t window_bytes)
-      : applied_(applied), applied_term_(term), window_bytes_(window_bytes) {}
+  // `term` is that of the entry `applied`. `commit` is that of the log's hard state.
+  BootLog(Index applied, Term term, std::size_t window_bytes, Index commit = {})
+      : applied_(applied), applied_term_(term), commit_(commit), window_bytes_(window_bytes) {}
 
   Index applied() const { return applied_; }
   Term applied_term() const { return applied_term_; }
@@ -25,12 +25,15 @@ class BootLog {
   raft::BootState Finish(const wal::Recovered& recovered, raft::Configuration configuration);
 
  private:
+  void NoteLandmark(const EntryPtr& entry);
   // Where the log began later than with its first entry.
   void BeginAt(Index first_index, raft::BootState& boot) const;
 
   const Index applied_;
   const Term applied_term_;
+  const Index commit_;
   const std::size_t window_bytes_;
+  std::vector<EntryPtr> landmarks_;
   std::vector<EntryPtr> window_;
   std::size_t begin_ = 0;  // of what the window keeps
   std::size_t bytes_ = 0;

@@ -32,13 +32,27 @@ TEST(BootLog, KeepsTheNewestEntriesThatFitAndTheTermsOfAll) {
   EXPECT_EQ(state.applied, Index(100));
 }
 
-TEST(BootLog, KeepsWhatIsNotAppliedHoweverMuchThatIs) {
+TEST(BootLog, KeepsWhatMayBeUncommittedHoweverMuchThatIs) {
   BootLog boot(Index(20), Term(1), 10 * kRecord);
   for (std::uint64_t i = 1; i <= 100; ++i) boot.Replay(MakeEntry(2, i));
   const raft::BootState state = boot.Finish(RecoveredTo(100, 90), {});
   ASSERT_EQ(state.window.size(), 80U);
   EXPECT_EQ(state.window.front()->index(), Index(21));
   EXPECT_EQ(state.window.back()->index(), Index(100));
+}
+
+TEST(BootLog, LeavesACommittedBacklogOnDiskExceptForItsNewestConfiguration) {
+  BootLog boot(Index(20), Term(1), 10 * kRecord, /*commit=*/Index(70));
+  for (std::uint64_t i = 1; i <= 100; ++i) {
+    const bool configuration = i % 20 == 0;
+    boot.Replay(configuration ? Entry::Make(Term(2), Index(i), RecordKind::kConfiguration, "")
+                              : MakeEntry(2, i));
+  }
+  const raft::BootState state = boot.Finish(RecoveredTo(100, 70), {});
+  EXPECT_EQ(state.window.front()->index(), Index(71));
+  const std::vector<EntryPtr> unapplied = raft::UnappliedEntries(state);
+  ASSERT_EQ(unapplied.size(), 31U);
+  EXPECT_EQ(unapplied.front()->index(), Index(60));
 }
 
 TEST(BootLog, WhatIsAppliedIsCommittedAndNothingBehindTheEndIs) {

@@ -132,11 +132,11 @@ std::optional<replica::Membership> MembersAlone(const replica::Membership& befor
 
 replica::Membership NewestMembers(const raft::BootState& boot) {
   replica::Membership members;
-  const auto newest =
-      std::find_if(boot.window.rbegin(), boot.window.rend(), [&boot](const EntryPtr& entry) {
-        return entry->index() > boot.applied && entry->kind() == RecordKind::kConfiguration;
-      });
-  const bool read = newest != boot.window.rend()
+  const std::vector<EntryPtr> entries = raft::UnappliedEntries(boot);
+  const auto newest = std::find_if(entries.rbegin(), entries.rend(), [](const EntryPtr& entry) {
+    return entry->kind() == RecordKind::kConfiguration;
+  });
+  const bool read = newest != entries.rend()
                         ? replica::MembershipIn((*newest)->payload(), members)
                         : replica::DecodeMembership(boot.configuration.members, members);
   COPPICE_CHECK(read, "only leaders encode configurations");

@@ -40,16 +40,4 @@ std::optional<LogBudget::Drop> LogBudget::Step(Time now, const Input& input) {
   return Drop{std::min(saved, input.last - options_.entries_kept), options_.bytes_kept};
 }
 
-void LogBudget::Appended(std::span<const EntryPtr> entries, bool out_of_space) {
-  if (!out_of_space) {
-    backlog_bytes_ = 0;
-    return;
-  }
-  for (const EntryPtr& entry : entries) backlog_bytes_ += entry->record().size();
-}
-
-std::uint64_t LogBudget::backlog_bytes_max() const {
-  return std::min(options_.memory_limit / 8, kLogLimitMin);
-}
-
 }  // namespace coppice::voter

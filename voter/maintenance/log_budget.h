@@ -2,9 +2,7 @@
 
 #include <cstdint>
 #include <optional>
-#include <span>
 
-#include "common/base/entry.h"
 #include "common/base/ids.h"
 #include "common/base/time.h"
 
@@ -12,7 +10,7 @@ namespace coppice::voter {
 
 // LogBudget bounds the size of a voter's log (docs/internals/adr/0024-snapshots.md). Entries that
 // the store has flushed are retained for lagging nodes, up to a limit in bytes and only while the
-// disk has room. Entries that a voter has no space to apply are limited too. Pure.
+// disk has room. Pure.
 class LogBudget {
  public:
   struct Options {
@@ -20,7 +18,6 @@ class LogBudget {
     std::uint64_t entries_kept = 0;
     std::uint64_t bytes_kept = 0;
     std::uint64_t quota_bytes = 0;
-    std::uint64_t memory_limit = UINT64_MAX;
   };
   struct Input {
     Index last;
@@ -37,27 +34,18 @@ class LogBudget {
   };
 
   explicit LogBudget(const Options& options) : options_(options) {}
-  void set_memory_limit(std::uint64_t bytes) { options_.memory_limit = bytes; }
 
   // Whether to call Step: after each flush, and a few times a second.
   bool IsDue(Time now, Index flushed) const { return now >= next_ || flushed != flushed_; }
   std::optional<Drop> Step(Time now, const Input& input);
   Index flush_through() const { return flush_through_; }  // as in node::Log::Standing
 
-  // Of the entries that are not applied. A restart loads them all into memory.
-  std::uint64_t backlog_bytes_max() const;
-  // Call it in every step, with the entries that went into the log.
-  void Appended(std::span<const EntryPtr> entries, bool out_of_space);
-  // The voter is out of space and must accept no more entries, even if the leader sends them.
-  bool backlog_full() const { return backlog_bytes_ > backlog_bytes_max(); }
-
  private:
-  Options options_;
+  const Options options_;
   Time next_ = 0;
   Index flushed_;
   Index flush_through_;
   bool was_over_ = false;  // by a whole segment
-  std::uint64_t backlog_bytes_ = 0;
 };
 
 }  // namespace coppice::voter

@@ -2,9 +2,6 @@
 
 #include <gtest/gtest.h>
 
-#include <string>
-#include <vector>
-
 namespace coppice::voter {
 namespace {
 
@@ -17,7 +14,7 @@ class LogBudgetTest : public testing::Test {
     return budget_.Step(
         0, {Index(last), Index(last - 1), Index(last - 10), log_mib * kLogMiB, free_mib * kLogMiB});
   }
-  LogBudget budget_{{1000, 256 * kLogMiB, 2048 * kLogMiB, 8 * kLogMiB}};
+  LogBudget budget_{{1000, 256 * kLogMiB, 2048 * kLogMiB}};
 };
 
 TEST_F(LogBudgetTest, KeepsTheConfiguredEntriesWithinTheLimit) {
@@ -36,15 +33,6 @@ TEST_F(LogBudgetTest, YieldsToTheDiskAndAsksForAFlushIfThatIsNotEnough) {
   EXPECT_EQ(budget_.flush_through(), Index(0));
   EXPECT_EQ(Step(500, 200, 0).value().bytes_kept, 0U);
   EXPECT_EQ(budget_.flush_through(), Index(499));
-}
-
-TEST_F(LogBudgetTest, LimitsTheBacklogOnlyWhileOutOfSpace) {
-  const std::vector<EntryPtr> entries{
-      Entry::Make(Term(1), Index(1), RecordKind::kCommand, std::string(kLogMiB, 'x'))};
-  budget_.Appended(entries, true);
-  EXPECT_TRUE(budget_.backlog_full());
-  budget_.Appended(entries, false);
-  EXPECT_FALSE(budget_.backlog_full());
 }
 
 }  // namespace

@@ -34,6 +34,12 @@ std::span<const EntryPtr> BeforeBarrier(std::span<const EntryPtr> entries) {
   return entries.first(entries.size() - (state::ChangesMoreThanKeys(*entries.back()) ? 1 : 0));
 }
 
+std::size_t BytesOf(std::span<const EntryPtr> entries) {
+  std::size_t bytes = 0;
+  for (const EntryPtr& entry : entries) bytes += entry->record().size();
+  return bytes;
+}
+
 bool IsSessionTick(const Entry& entry) {
   mvcc::Command command;
   mvcc::Actor actor;
@@ -73,7 +79,7 @@ void Applier::Resume(Time now, const Log& log, std::vector<Applied>& applied) {
   // Without a pipeline, the store's owner gets it for a turn before it is lent again.
   const bool pauses = TakeResults(now, applied) && options_.pipeline_entries == 0;
   turn_entries_ = pauses ? kTurnEntries : 0;
-  if (pauses || now < retry_at_) return;
+  if (pauses || held_ || now < retry_at_) return;
   if (lent()) {
     if (may_follow_ && handed_ == queued_ && waiting_bytes_ < options_.waiting_bytes_max)
       ReadBack(now, log);
@@ -117,6 +123,9 @@ void Applier::Restart(Index applied, Term term) {
   if (!batches_.empty()) {
     batches_.front().done = applied + 1 - batches_.front().entries.front()->index();
   }
+  if (applied > queued_ && given_ > applied) {
+    overflow_bytes_ = overflow_bytes_ / (given_ - queued_) * (given_ - applied);
+  }
   applied_ = applied;
   queued_ = std::max(queued_, applied);
   given_ = std::max(given_, applied);
@@ -126,6 +135,13 @@ void Applier::Restart(Index applied, Term term) {
   stuck_reason_ = OkStatus();
   if (options_.mark != nullptr) options_.mark->Bind();
   stage_.RefreshFloor(floor_);  // the file names the store that was replaced
+}
+
+void Applier::Hold(bool hold) {
+  held_ = hold;
+  if (!hold) return;
+  may_follow_ = false;
+  stage_.Halt();
 }
 
 void Applier::LowerFloor() {
@@ -152,13 +168,14 @@ std::vector<EntryPtr> Applier::Waiting() const {
 }
 
 Time Applier::NextDeadline() const {
-  return waiting() && !lent() ? retry_at_ : kNever;
+  return waiting() && !lent() && !held_ ? retry_at_ : kNever;
 }
 
 void Applier::Apply(Time now, std::span<const EntryPtr> committed, const Log& log,
                     std::vector<Applied>& applied) {
   if (committed.empty()) return;
-  std::size_t fitting = behind() ? 0 : Fitting(committed, log);
+  if (!overflows()) overflow_bytes_ = 0;
+  std::size_t fitting = overflows() ? 0 : Fitting(committed, log);
   given_ = committed.back()->index();
   while (fitting > 0) {
     const bool next = batches_.empty();
@@ -168,6 +185,7 @@ void Applier::Apply(Time now, std::span<const EntryPtr> committed, const Log& lo
     }
     fitting = Fitting(committed, log);
   }
+  overflow_bytes_ += BytesOf(committed);
   if (lent()) FillPipeline(log);
 }
 
@@ -196,8 +214,7 @@ void Applier::Queue(std::span<const EntryPtr> entries) {
     Batch& batch = merges ? batches_.back() : batches_.emplace_back();
     const std::span<const EntryPtr> added = entries.first(count);
     batch.entries.insert(batch.entries.end(), added.begin(), added.end());
-    std::size_t bytes = 0;
-    for (const EntryPtr& entry : added) bytes += entry->record().size();
+    const std::size_t bytes = BytesOf(added);
     batch.bytes += bytes;
     waiting_bytes_ += bytes;
     entries = entries.subspan(count);
@@ -206,7 +223,7 @@ void Applier::Queue(std::span<const EntryPtr> entries) {
 
 // The next of the entries that were left in the log. False: there is none, or it cannot be read.
 bool Applier::ReadBack(Time now, const Log& log) {
-  if (!behind()) return false;
+  if (!overflows()) return false;
   const StatusOr<std::vector<EntryPtr>> entries =
       log.Read(queued_ + 1, given_, std::min(kSliceBytes, options_.waiting_bytes_max));
   if (!entries.ok()) {
@@ -214,13 +231,14 @@ bool Applier::ReadBack(Time now, const Log& log) {
     return false;
   }
   COPPICE_CHECK(!entries->empty(), "the log has what is committed");
+  overflow_bytes_ -= std::min(overflow_bytes_, BytesOf(*entries));
   Queue(*entries);
   return true;
 }
 
 // Of what waits in memory. False: nothing more is applied for now.
 bool Applier::TryFirst(Time now, const Log& log, std::vector<Applied>& applied) {
-  if (lent() || turn_entries_ >= kTurnEntries) return false;
+  if (lent() || held_ || turn_entries_ >= kTurnEntries) return false;
   const Batch& batch = batches_.front();
   // A batch is executed before the backend is asked: not in vain every few milliseconds.
   if (stalled_since_ && machine_.store().engine()->Stalled()) {

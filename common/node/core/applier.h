@@ -1,5 +1,6 @@
 #pragma once
 
+#include <algorithm>
 #include <cstddef>
 #include <cstdint>
 #include <deque>
@@ -60,6 +61,8 @@ class Applier {
   // The state is that after this entry now, from another node. Later entries that wait are kept.
   // Not while lent().
   void Restart(Index applied, Term term);
+  // While held, it begins no batch, so that the worker gives the store back for a snapshot.
+  void Hold(bool hold);
   void KeepMemoryLimit(bool keep) { keeps_memory_limit_ = keep; }  // as in mvcc::ApplyInput
   void set_waiting_bytes_max(std::size_t bytes) { options_.waiting_bytes_max = bytes; }
   Time NextDeadline() const;
@@ -89,8 +92,9 @@ class Applier {
   bool caught_up() const { return applied_ == given_; }
   // The same, but for what a full pipeline holds: under steady load it never empties.
   bool keeps_up() const;
-  // So much waits that a part of it is in the log alone.
-  bool behind() const { return given_ > queued_; }
+  // The size of the committed entries that wait in the log alone, because the buffer is full. After
+  // a snapshot it is an estimate.
+  std::uint64_t overflow_bytes() const { return overflows() ? std::max(overflow_bytes_, 1UL) : 0; }
   // The time spent applying entries, on the loop or the worker. Thread: any.
   std::uint64_t busy_us() const { return stage_.busy_us(); }
   std::size_t waiting_bytes() const { return waiting_bytes_; }
@@ -105,7 +109,8 @@ class Applier {
     std::span<const EntryPtr> left() const { return std::span(entries).subspan(done); }
   };
 
-  bool waiting() const { return !batches_.empty() || behind(); }
+  bool overflows() const { return given_ > queued_; }
+  bool waiting() const { return !batches_.empty() || overflows(); }
   std::size_t Fitting(std::span<const EntryPtr> entries, const Log& log) const;
   void Queue(std::span<const EntryPtr> entries);
   bool ReadBack(Time now, const Log& log);
@@ -133,6 +138,8 @@ class Applier {
   // What waits: in memory, then, above queued_ and up to given_, in the log.
   std::deque<Batch> batches_;
   std::size_t waiting_bytes_ = 0;
+  std::uint64_t overflow_bytes_ = 0;
+  bool held_ = false;
   Index queued_;
   Index given_;
   Index floor_;        // the one on disk is no lower, or void

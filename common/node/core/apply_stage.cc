@@ -73,8 +73,7 @@ void ApplyStage::Work(Job& job) {
   if (is_long || result.out.store.too_long) {
     result = ApplyLong(input, std::exchange(slice.floor, {}));
   }
-  halted_ = !result.status.ok();
-  if (halted_) return;
+  if (!result.status.ok()) return Halt();
   if (input.write_behind) {
     // The next apply or flush reports an error.
     engine_worker_->Run([this] { (void)machine_.store().engine()->Drain(); }, [] {});

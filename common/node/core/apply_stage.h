@@ -1,5 +1,6 @@
 #pragma once
 
+#include <atomic>
 #include <cstddef>
 #include <cstdint>
 #include <deque>
@@ -60,6 +61,8 @@ class ApplyStage {
   // Queues a slice that follows the previous one. After a failure, the worker skips all slices
   // until the stage has been idle.
   void HandOver(const Slice& slice);
+  // Has the worker skip the rest after its current batch, as after a failure.
+  void Halt() { halted_ = true; }
   std::vector<Result> TakeResults() { return std::exchange(results_, {}); }  // in log order
   // The worker runs its jobs in order, so this cannot undo a higher floor that is saved later.
   void RefreshFloor(Index floor);
@@ -92,7 +95,7 @@ class ApplyStage {
 
   // The worker's while busy().
   std::deque<Slice> queue_;
-  bool halted_ = false;
+  std::atomic<bool> halted_ = false;  // the core loop may set it too
 
   // They die before what they use.
   std::unique_ptr<process::Host::Worker> engine_worker_;  // null without a pipeline

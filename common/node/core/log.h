@@ -15,6 +15,7 @@
 #include "common/base/time.h"
 #include "common/io/transport/transport.h"
 #include "common/mvcc/store.h"
+#include "common/node/lag.h"
 #include "common/node/ports.h"
 #include "common/replica/read/read_gate.h"
 #include "common/replica/read_lease/messages.h"
@@ -51,7 +52,8 @@ class Log {
     bool registry_changed = false;  // since the last step
     bool stuck = false;             // the store cannot take what is committed
     bool failing = false;           // and not only because it stalls (Applier::failing)
-    bool behind = false;  // so much waits for the store that a part of it is in the log alone
+    Lag lag;
+    LagVerdict verdict;
     MinorVersion version = kOwnVersion;  // of the cluster
   };
   // What the log has for the turn.
@@ -93,7 +95,8 @@ class Log {
     Index flush_through{};           // a flush of the store up to here would let the log shrink
     bool commit_stalled = false;     // the leader has entries that it cannot commit
     bool etcd_unreachable = false;   // from this attached voter
-    bool rooted = true;              // false: a learner has no path to a voter
+    std::uint64_t log_free_bytes = UINT64_MAX;  // on the disk of a voter's log
+    bool rooted = true;                         // false: a learner has no path to a voter
   };
   virtual Standing standing() const = 0;
   // The oldest uncommitted entry is not on this voter's disk yet.

@@ -44,7 +44,7 @@ ReplicaCore::ReplicaCore(process::Runtime& runtime, mvcc::Store& store, const Op
       sessions_({options.cluster_id, options.token_ttl,
                  [&runtime] { return runtime.host().RandomBytes(auth::kTokenKeyBytes); }}),
       board_(machine_.registry()),
-      status_(options_, {machine_, applier_, gate_, enrollment_, read_leases_}, board_,
+      status_(options_, {machine_, applier_, gate_, enrollment_, read_leases_, meter_}, board_,
               runtime.host()) {}
 
 template <typename F>
@@ -196,13 +196,26 @@ void ReplicaCore::AwaitErased() {
 
 // --- A turn.
 
+template <typename F>
+void ReplicaCore::TimeApply(Index committed, F apply) {
+  if (committed == applied()) return apply();
+  const auto note = [&](WaitStage stage) {
+    const Time now = runtime_.host().clock().Now();
+    waits_.Set(now, WaitPath::kAll, stage);
+    meter_.Applying(now, applied(), committed);
+  };
+  note(WaitStage::kApply);
+  apply();
+  note(WaitStage::kNone);
+}
+
 void ReplicaCore::OnTurn(Time now) {
   if (catch_up_ != nullptr && catch_up_->moving()) {
     if (!catch_up_->move_done()) return;  // the loop goes on serving its connections
     TakeState(now);
   }
   TakeArrived(now);
-  TimeApply(!applier_.caught_up(), [&] { applier_.Resume(now, *log_, applied_); });
+  TimeApply(applier_.given(), [&] { applier_.Resume(now, *log_, applied_); });
   do {
     StepLog(now);
     Apply(now);
@@ -218,7 +231,8 @@ void ReplicaCore::OnTurn(Time now) {
   if (status_.had_round()) applier_.LowerFloor();
   upkeep_.FlushThrough(std::max(applier_.floor(), log_->standing().flush_through));
   const Condition& condition = board_.facts().condition;
-  const bool replays = applier_.behind() || (!condition.ready() && !applier_.caught_up());
+  const bool replays =
+      applier_.overflow_bytes() > 0 || (!condition.ready() && !applier_.caught_up());
   upkeep_.Hurry(replays || condition.low_on_disk);
   upkeep_.Step(now, applied(), applier_.lent());
   turns_.At(NextDeadline());
@@ -229,7 +243,7 @@ void ReplicaCore::OnTurn(Time now) {
 void ReplicaCore::TakeArrived(Time now) {
   TailServer::Arrived arrived = tail_.BeginTurn();
   std::move(arrived.rounds.begin(), arrived.rounds.end(), std::back_inserter(to_gate_));
-  if (arrived.applied != Index(0)) status_.VoterApplied(now, arrived.applied);
+  if (arrived.applied != Index(0)) meter_.Reported(now, arrived.applied);
   for (const replica::RenewBundle& bundle : arrived.renewals) enrollment_.Received(now, bundle);
   read_leases_.BeginTurn(now, std::move(arrived.read_leases));
 }
@@ -237,7 +251,11 @@ void ReplicaCore::TakeArrived(Time now) {
 // Returns true if a snapshot is to be installed at the end of this turn.
 bool ReplicaCore::StepCatchUp(Time now) {
   const std::optional<Index> needed = std::exchange(from_log_.needs_state, std::nullopt);
-  if (catch_up_ == nullptr || !snapshots_.Step(now, needed, *log_, *catch_up_)) return false;
+  if (catch_up_ == nullptr) return false;
+  const Index skip_to = skips_ahead_ ? std::min(meter_.front(), applier_.given()) : Index();
+  const bool installs = snapshots_.Step(now, {needed, skip_to}, *log_, *catch_up_);
+  applier_.Hold(installs);
+  if (!installs || applier_.lent()) return false;
   const char* const why = snapshots_.WhyReopen(*catch_up_);
   if (why != nullptr) options_.reopen(why);
   return why == nullptr;
@@ -299,7 +317,9 @@ void ReplicaCore::StepLog(Time now) {
   to_log_.version = board_.facts().cluster_version;
   to_log_.stuck = applier_.stuck();
   to_log_.failing = applier_.failing();
-  to_log_.behind = applier_.behind();
+  to_log_.lag = meter_.lag();
+  to_log_.verdict = status_.JudgeLag(log_->standing());
+  skips_ahead_ = to_log_.verdict.skips_ahead;
   read_leases_.BeforeLog(now, *log_, LeaseProgress(), to_log_);
   log_->Step(now, std::exchange(to_log_, {}), from_log_);
   applier_.KeepMemoryLimit(log_->standing().keeps_memory_limit);
@@ -338,7 +358,8 @@ void ReplicaCore::Apply(Time now) {
     admission_.Committed(from_log_.committed);
     if (options_.tracing != nullptr) options_.tracing->Committed(from_log_.committed);
     tail_.Add(TailSource::Committed{from_log_.committed});
-    TimeApply(true, [&] { applier_.Apply(now, from_log_.committed, *log_, applied_); });
+    TimeApply(from_log_.committed.back()->index(),
+              [&] { applier_.Apply(now, from_log_.committed, *log_, applied_); });
     from_log_.committed.clear();
   }
   tail_.Step(now, *log_);

@@ -15,6 +15,7 @@
 #include "common/node/core/cache_sizer.h"
 #include "common/node/core/enrollment.h"
 #include "common/node/core/facts_board.h"
+#include "common/node/core/lag_meter.h"
 #include "common/node/core/log.h"
 #include "common/node/core/peer_admission.h"
 #include "common/node/core/snapshot_planner.h"
@@ -127,12 +128,7 @@ class ReplicaCore final : public CorePort, private io::TurnTask {
   void StepGate(Time now);
   ReadLeases::Progress LeaseProgress() const { return {applied(), gate_.fresh_as_of()}; }
   template <typename F>
-  void TimeApply(bool has_entries, F apply) {
-    if (!has_entries) return apply();
-    waits_.Set(runtime_.host().clock().Now(), WaitPath::kAll, WaitStage::kApply);
-    apply();
-    waits_.Set(runtime_.host().clock().Now(), WaitPath::kAll, WaitStage::kNone);
-  }
+  void TimeApply(Index committed, F apply);
   void TellRegistry(const replica::RegistryChangesPtr& changes);
   void Reply();
   void TellFacts(Time now);
@@ -156,6 +152,8 @@ class ReplicaCore final : public CorePort, private io::TurnTask {
   Revision published_ = 0;  // the newest revision that a batch added
   StoreUpkeep upkeep_;
   Applier applier_;
+  LagMeter meter_{options_.gate.election_timeout};
+  bool skips_ahead_ = false;  // as in LagVerdict
   SnapshotPlanner snapshots_{options_.memory, options_.learner, machine_, applier_};
   replica::ReadGate gate_;
   std::atomic<Micros> round_trip_{0};  // the gate's, for the I/O loops

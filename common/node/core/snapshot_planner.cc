@@ -30,19 +30,22 @@ const char* SnapshotPlanner::WhyReopen(const CatchUp& catch_up) const {
          "closes its connections, frees the old index and loads the snapshot";
 }
 
-bool SnapshotPlanner::Step(Time now, std::optional<Index> truncated, const Log& log,
-                           CatchUp& catch_up) {
+bool SnapshotPlanner::Step(Time now, const Input& input, const Log& log, CatchUp& catch_up) {
+  using Reason = CatchUp::Reason;
   constexpr Micros kAskInterval = 3 * kSecond;
+  std::optional<Index> truncated = input.truncated;
   if (const auto earlier = std::exchange(awaits_sources_, {}); !truncated) truncated = earlier;
   const MemoryPlan memory = memory_.Current();
-  const auto want = [&](Index at_least, std::uint64_t kept_free, bool strict) {
-    const std::uint64_t room = memory.store_bytes - std::min(kept_free, memory.store_bytes - 1);
-    const std::uint64_t disk = strict && OutOfDisk() ? machine_.store().DiskBytes() / 4 * 3 : 0;
+  const auto want = [&](Reason reason, Index at_least, std::uint64_t kept_free) {
+    const SnapshotRoom room{
+        .index_bytes = memory.store_bytes - std::min(kept_free, memory.store_bytes - 1),
+        .disk_bytes = reason == Reason::kDisk ? machine_.store().DiskBytes() / 4 * 3 : 0};
     const std::vector<api::Url>* const sources =
         finder_->Find(machine_.registry(), {log.Own(), log.standing().leader, log.Neighbors()});
-    if (sources != nullptr) return catch_up.Want(now, *sources, at_least, {room, strict, disk});
+    if (sources != nullptr) return catch_up.Want(now, *sources, {reason, at_least, room});
     awaits_sources_ = truncated;
   };
+  const std::uint64_t room_to_grow = memory.client_reserve_bytes + memory.margin_bytes;
   catch_up.Step(now);
   const int disks_full = catch_up.fetcher().counts().disks_full;
   if (std::exchange(disks_full_, disks_full) != disks_full && MayDiscard()) {
@@ -53,15 +56,18 @@ bool SnapshotPlanner::Step(Time now, std::optional<Index> truncated, const Log& 
     ask_at_ = now + kAskInterval;
   } else if (truncated) {
     // The same bound as mvcc::MayLoad.
-    want(std::max(*truncated, applier_.given() + 1), memory.client_reserve_bytes / 2, false);
+    want(Reason::kTruncated, std::max(*truncated, applier_.given() + 1),
+         memory.client_reserve_bytes / 2);
   } else if (now >= ask_at_ && (OutOfMemory() || OutOfDisk()) && !log.standing().leads) {
     // Without room to grow, the node would need the next snapshot at once.
-    want(applier_.applied() + 1, memory.client_reserve_bytes + memory.margin_bytes, true);
+    want(OutOfDisk() ? Reason::kDisk : Reason::kMemory, applier_.applied() + 1, room_to_grow);
+  } else if (now >= ask_at_ && input.skip_to > applier_.applied()) {
+    want(Reason::kSlow, input.skip_to, room_to_grow + machine_.store().Memory().index);
   }
   if (catch_up.fetched() == nullptr) return false;
   const Log::Takes takes = Takes(log, catch_up);
   if (takes == Log::Takes::kNever) catch_up.Drop();
-  return takes == Log::Takes::kNow && !applier_.lent();
+  return takes == Log::Takes::kNow;
 }
 
 void SnapshotPlanner::BeginMove(Log& log, CatchUp& catch_up) const {
@@ -76,11 +82,17 @@ Status SnapshotPlanner::MoveAfterStop(const Log& log, CatchUp& catch_up) const {
 }
 
 Log::Takes SnapshotPlanner::Takes(const Log& log, const CatchUp& catch_up) const {
+  using Takes = Log::Takes;
   const StateFetcher::Fetched* const fetched = catch_up.fetched();
-  if (fetched == nullptr || fetched->applied <= applier_.applied()) return Log::Takes::kNever;
-  if (!KeepsLog(catch_up)) return log.TakesState(fetched->applied, fetched->term);
-  return (OutOfMemory() || OutOfDisk()) && !log.standing().leads ? Log::Takes::kNow
-                                                                 : Log::Takes::kNever;
+  if (fetched == nullptr || fetched->applied <= applier_.applied()) return Takes::kNever;
+  const bool skips = catch_up.reason() == CatchUp::Reason::kSlow;
+  // Commits may need this voter, so a skip is not worth closing it to load the index.
+  if (log.standing().leads || (skips && fetched->state == nullptr)) return Takes::kNever;
+  if (KeepsLog(catch_up))
+    return skips || OutOfMemory() || OutOfDisk() ? Takes::kNow : Takes::kNever;
+  // The source may have learned of a commit sooner. A log that has the entry soon gives it out.
+  const Log::Takes takes = log.TakesState(fetched->applied, fetched->term);
+  return skips && takes == Takes::kNever ? Takes::kLater : takes;
 }
 
 }  // namespace coppice::node

@@ -14,13 +14,18 @@ class SourceFinder;
 
 // SnapshotPlanner decides when a node fetches a snapshot, and whether it still wants one that has
 // arrived. A node needs one if its next entries were truncated, or if it lacks the memory to apply
-// them: the data may have shrunk since.
+// them: the data may have shrunk since. A slow follower fetches one to skip its backlog.
 //
 // A learner also asks for one when its disk is full, if the data has shrunk. If a snapshot does not
 // fit on the disk beside its store, it discards the store. A voter never does, because its store
 // holds writes that it has acknowledged. Thread: the core loop's.
 class SnapshotPlanner {
  public:
+  struct Input {
+    std::optional<Index> truncated;  // Log::Output::needs_state
+    Index skip_to;                   // the least that is worth skipping to; 0: no skip
+  };
+
   // All arguments outlive this.
   SnapshotPlanner(const MemoryPlan& memory, bool learner, const state::Machine& machine,
                   const Applier& applier)
@@ -28,9 +33,9 @@ class SnapshotPlanner {
 
   // Before the first Step. `finder` outlives the last one.
   void SetSourceFinder(SourceFinder& finder) { finder_ = &finder; }
-  // Steps `catch_up`. `truncated` is Log::Output::needs_state. Returns true if the fetched snapshot
-  // is to be installed now, or the store to be discarded.
-  bool Step(Time now, std::optional<Index> truncated, const Log& log, CatchUp& catch_up);
+  // Steps `catch_up`. Returns true if the fetched snapshot is to be installed, or the store to be
+  // discarded, as soon as the applier's worker has given the store back.
+  bool Step(Time now, const Input& input, const Log& log, CatchUp& catch_up);
   // After Step has returned true: why the node must close and open again for it, or null.
   const char* WhyReopen(const CatchUp& catch_up) const;
   bool discards_store() const { return discards_store_; }
@@ -57,7 +62,7 @@ class SnapshotPlanner {
   SourceFinder* finder_ = nullptr;
   // `truncated`, while the finder searches. A voter repeats it only once per election timeout.
   std::optional<Index> awaits_sources_;
-  Time ask_at_ = 0;     // while out of memory or disk space
+  Time ask_at_ = 0;     // unless entries were truncated
   int disks_full_ = 0;  // as in StateFetcher::Counts, at the last step
   bool discards_store_ = false;
 };

@@ -25,7 +25,7 @@ void StatusPublisher::ForwardingDown(int loop, Time since) {
 
 void StatusPublisher::RoundAnswered(Time now, const replica::ReadRoundReply& answer) {
   board_.SetRoundIndex(answer.index);
-  pace_.Reported(now, answer.index - std::min(answer.unapplied, answer.index.value()));
+  from_.meter.Reported(now, answer.index - std::min(answer.unapplied, answer.index.value()));
 }
 
 void StatusPublisher::StepJoin(Time now, const Log& log, const CatchUp* catch_up) {
@@ -79,31 +79,54 @@ Contact StatusPublisher::JudgeContact(Time now, const Log& log,
        .confirmed_at = from_.gate.last_confirmed(),
        .fresh_as_of = from_.gate.fresh_as_of(),
        .forwarding_down_since = forwarding_down_since_,
-       // Once it has caught up, only PaceCheck judges its backlog.
+       // Once it has caught up, only DecideLag judges its backlog.
        .caught_up = before.ready() || before.slow() || from_.applier.keeps_up(),
        .refusal = refusal_});
 }
 
-const char* StatusPublisher::CheckProgress(Time now, const Log::Standing& standing,
-                                           const Contact& contact, bool needs_snapshot) {
+void StatusPublisher::MeasureLag(Time now, const Log::Standing& standing, const Contact& contact) {
   const Applier& applier = from_.applier;
   // A node that is sent no entries learns of them from its ReadIndex rounds.
   const bool behind = std::max(standing.commit, standing.last) > applier.applied() ||
                       from_.gate.last_confirmed() > from_.gate.fresh_as_of() + kRoundUnapplied;
   // The hang detector watches a long command on the worker thread.
   const bool working = applier.lent() && !applier.stuck();
-  const bool awaits_etcd = standing.attached && contact.cut_off != nullptr && contact.has_leader;
-  return progress_.Step(now, {.applied = applier.applied(),
-                              .pending = behind && !working && contact.has_leader,
-                              .needs_snapshot = needs_snapshot,
-                              .apply_fails = applier.failing(),
-                              .log_full = standing.log_full,
-                              .awaits_etcd = awaits_etcd,
-                              .etcd_unreachable = standing.etcd_unreachable && had_round_});
+  awaits_etcd_ = standing.attached && contact.cut_off != nullptr && contact.has_leader;
+  from_.meter.Step(now, {.applied = applier.applied(),
+                         .pending = (behind && !working && contact.has_leader) || needs_snapshot_,
+                         .awaits_etcd = awaits_etcd_,
+                         .was_ready = said_ready_});
 }
 
-Evidence StatusPublisher::Collect(Time now, const Log& log, const Log::Standing& standing,
-                                  bool needs_snapshot) {
+LagVerdict StatusPublisher::JudgeLag(const Log::Standing& standing) const {
+  const Applier& applier = from_.applier;
+  const std::uint64_t overflow = applier.overflow_bytes();
+  return DecideLag({.lag = from_.meter.lag(),
+                    .before = board_.facts().condition.trouble,
+                    .election_timeout = from_.meter.election_timeout(),
+                    .leads = standing.leads,
+                    .applied_in_term = applier.applied_term() >= standing.term,
+                    .overflow_bytes = overflow,
+                    .store_bytes = overflow == 0 ? 0 : from_.machine.store().HistoryBytes(),
+                    .log_free_bytes = standing.log_free_bytes,
+                    .stuck = applier.stuck(),
+                    .apply_fails = applier.failing(),
+                    .log_full = standing.log_full,
+                    .needs_snapshot = needs_snapshot_,
+                    .etcd_unreachable = awaits_etcd_ && standing.etcd_unreachable && had_round_});
+}
+
+void StatusPublisher::WarnIfSlow(Time now, const LagVerdict& verdict) {
+  const bool lasts = verdict.hand_over != LagVerdict::HandOver::kNo;
+  if (!lasts || options_.learner || from_.applier.stuck() || now < warn_at_) return;
+  warn_at_ = now + WaitTimes::kWarningInterval;
+  COPPICE_LOG(kWarn,
+              "committed entries wait {} ms to be applied: check this voter's CPU and disk. A "
+              "leader hands over if another voter is faster",
+              from_.meter.lag().slow_wait / kMillisecond);
+}
+
+Evidence StatusPublisher::Collect(Time now, const Log& log, const Log::Standing& standing) {
   const Applier& applier = from_.applier;
   // Before its first round a node replays old registries, which say nothing about its name now.
   if (state_changed_ && had_round_) refusal_ = from_.enrollment.Refused();
@@ -113,6 +136,9 @@ Evidence StatusPublisher::Collect(Time now, const Log& log, const Log::Standing&
   const bool gave_up = !recovery_.pending() && applier.applied() < applier.served_before();
   caught_up_once_ = caught_up_once_ || had_round_ || (registered && !gave_up);
   const Contact contact = JudgeContact(now, log, standing);
+  MeasureLag(now, standing, contact);
+  const LagVerdict verdict = JudgeLag(standing);
+  WarnIfSlow(now, verdict);
   return {.contact = contact,
           .knows_leader = standing.leader != NodeId(),
           .had_round = had_round_,
@@ -120,9 +146,8 @@ Evidence StatusPublisher::Collect(Time now, const Log& log, const Log::Standing&
           .had_data = caught_up_once_,
           .below_rules_floor = !had_round_ && applier.applied() < start_floor_,
           .below_served_mark = recovery_.pending(),
-          .stall = CheckProgress(now, standing, contact, needs_snapshot),
-          .slow = pace_.Step(now, applier.applied(), said_ready_),
-          .apply_blocked = applier.stuck() || needs_snapshot,
+          .trouble = verdict.trouble,
+          .apply_blocked = applier.stuck() || needs_snapshot_,
           .attached = standing.attached || mvcc::IsAttached(from_.machine.attachment()),
           .recent_round = now < from_.gate.last_confirmed() + kSlowEtcdMax,
           .loading = mvcc::ModeOf(from_.machine.attachment()) == mvcc::AttachMode::kLoading,
@@ -140,7 +165,8 @@ std::uint64_t StatusPublisher::UnerasedIndexBytes() const {
 bool StatusPublisher::Update(Time now, const Log& log, bool needs_snapshot) {
   const Log::Standing standing = log.standing();
   board_.SetCommit(std::max(standing.commit, from_.applier.applied()));
-  const Evidence evidence = Collect(now, log, standing, needs_snapshot);
+  needs_snapshot_ = needs_snapshot;
+  const Evidence evidence = Collect(now, log, standing);
   const TurnFacts turn{.condition = DecideCondition(evidence),
                        .leader = standing.leader,
                        .is_leader = standing.leads,
@@ -174,7 +200,7 @@ bool StatusPublisher::Publish(Time now, const TurnFacts& turn) {
 
 void StatusPublisher::LogChange(const Condition& before, const Facts& next) {
   const Condition& after = next.condition;
-  if (after.stalled() && after.fault != before.fault) {
+  if (after.stalled() && after.trouble != before.trouble) {
     COPPICE_LOG(kWarn, "refusing calls that require a leader: {}", after.fault);
   } else if (before.stalled() && !after.stalled()) {
     COPPICE_LOG(kInfo, "this node is making progress again");

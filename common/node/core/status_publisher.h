@@ -13,9 +13,8 @@
 #include "common/node/core/enrollment.h"
 #include "common/node/core/facts_board.h"
 #include "common/node/core/join_progress.h"
+#include "common/node/core/lag_meter.h"
 #include "common/node/core/log.h"
-#include "common/node/core/pace_check.h"
-#include "common/node/core/progress_check.h"
 #include "common/node/read_lease/read_leases.h"
 #include "common/process/host.h"
 #include "common/replica/read/read_gate.h"
@@ -25,8 +24,9 @@ namespace coppice::node {
 
 class CatchUp;
 
-// StatusPublisher collects the evidence for DecideCondition from the other parts of the
-// ReplicaCore, and puts the result on the FactsBoard with the other facts. Thread: the core loop's.
+// StatusPublisher collects the evidence for DecideLag and DecideCondition from the other parts of
+// the ReplicaCore, and puts the result on the FactsBoard with the other facts. Thread: the core
+// loop's.
 class StatusPublisher {
  public:
   struct Options {
@@ -43,6 +43,7 @@ class StatusPublisher {
     const replica::ReadGate& gate;
     const Enrollment& enrollment;
     const ReadLeases& read_leases;
+    LagMeter& meter;
   };
 
   // All arguments outlive this.
@@ -57,9 +58,11 @@ class StatusPublisher {
   bool had_round() const { return had_round_; }
   void ForwardingDown(int loop, Time since);  // as in CorePort
   void RoundAnswered(Time now, const replica::ReadRoundReply& answer);
-  void VoterApplied(Time now, Index applied) { pace_.Reported(now, applied); }
   // The newest entry that this node or, as far as it knows, a voter has applied.
-  Index applied_anywhere() const { return std::max(from_.applier.applied(), pace_.front()); }
+  Index applied_anywhere() const { return std::max(from_.applier.applied(), from_.meter.front()); }
+
+  // By the measurements of the last Update, and the applier's present state.
+  LagVerdict JudgeLag(const Log::Standing& standing) const;
 
   // Before each Update. `catch_up` may be null.
   void StepJoin(Time now, const Log& log, const CatchUp* catch_up);
@@ -72,9 +75,9 @@ class StatusPublisher {
   void StepRecovery(Time now, const Log& log, bool receives_snapshot);
   SnapshotProgress ReplayProgress(const Log& log);
   Contact JudgeContact(Time now, const Log& log, const Log::Standing& standing) const;
-  const char* CheckProgress(Time now, const Log::Standing& standing, const Contact& contact,
-                            bool needs_snapshot);
-  Evidence Collect(Time now, const Log& log, const Log::Standing& standing, bool needs_snapshot);
+  void MeasureLag(Time now, const Log::Standing& standing, const Contact& contact);
+  void WarnIfSlow(Time now, const LagVerdict& verdict);
+  Evidence Collect(Time now, const Log& log, const Log::Standing& standing);
   bool Publish(Time now, const TurnFacts& turn);
   void LogChange(const Condition& before, const Facts& next);
   std::uint64_t UnerasedIndexBytes() const;
@@ -91,8 +94,9 @@ class StatusPublisher {
   bool caught_up_once_ = options_.from_snapshot;
   std::string refusal_;  // why the registry refuses this node, if it does
   Time deadline_ = kNever;
-  ProgressCheck progress_;
-  PaceCheck pace_;
+  Time warn_at_ = 0;             // at the earliest
+  bool needs_snapshot_ = false;  // these two as of the last Update
+  bool awaits_etcd_ = false;
   JoinProgress join_;
   std::optional<Index> replay_from_;     // while ReplayProgress reports a replay
   std::map<int, Time> forwarding_down_;  // since when, by I/O loop

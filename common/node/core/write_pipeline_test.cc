@@ -48,6 +48,31 @@ TEST_F(WritePipelineTest, CommitsBeyondTheBoundWaitAsOneBatch) {
   ExpectEachAppliedOnce();
 }
 
+TEST_F(WritePipelineTest, AHeldApplierGetsTheStoreBackAfterOneBatch) {
+  state::Machine machine(*store_);
+  ASSERT_TRUE(machine.Load().ok());
+  Applier::Options options;
+  options.pipeline_entries = 4;
+  Applier applier(core_->turns(), host_, machine, options);
+  std::vector<EntryPtr> entries;
+  for (std::uint64_t i = 1; i <= 2000; ++i) {
+    entries.push_back(Entry::Make(Term(1), Index(i), RecordKind::kCommand,
+                                  mvcc::EncodeCommand(mvcc::PutOp{.key = "key"})));
+  }
+  std::vector<Applier::Applied> applied;
+  applier.Apply(kSecond, entries, log_, applied);
+  RunOne();
+  applier.Hold(true);
+  RunAll();
+  applier.Resume(kSecond, log_, applied);
+  EXPECT_FALSE(applier.lent());
+  EXPECT_EQ(applier.applied(), Index(512));
+  EXPECT_EQ(applier.NextDeadline(), kNever);
+  applier.Hold(false);
+  for (int turn = 0; turn < 10; ++turn, RunAll()) applier.Resume(kSecond, log_, applied);
+  EXPECT_EQ(ViewRevision(), 2001);
+}
+
 TEST_F(WritePipelineTest, ABacklogIsNotKeepingUp) {
   Commit(10'000);
   EXPECT_FALSE(core_->applier().keeps_up());

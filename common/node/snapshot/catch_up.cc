@@ -15,6 +15,20 @@ constexpr Micros kStillNeeded = 3 * kSecond;
 constexpr Micros kLogRetriesEvery = 10 * kSecond;
 constexpr Micros kLookAgain = 10 * kMillisecond;
 
+const char* Describe(CatchUp::Reason reason) {
+  switch (reason) {
+    case CatchUp::Reason::kTruncated:
+      break;
+    case CatchUp::Reason::kMemory:
+      return "replaying the log does not fit in memory";
+    case CatchUp::Reason::kDisk:
+      return "replaying the log does not fit on the disk";
+    case CatchUp::Reason::kSlow:
+      return "the unapplied entries are larger than the store";
+  }
+  return "the log entries that this node needs were truncated";
+}
+
 }  // namespace
 
 CatchUp::CatchUp(io::Turns& turns, process::Host& host, io::Transport& transport,
@@ -37,22 +51,17 @@ void CatchUp::Stop() {
   spool_.Stop();
 }
 
-void CatchUp::Want(Time now, const std::vector<api::Url>& sources, Index at_least,
-                   SnapshotRoom room) {
+void CatchUp::Want(Time now, const std::vector<api::Url>& sources, const Wish& wish) {
   if (busy()) return;
   if (closing_old_ || now < retry_at_) {
     look_at_ = std::max(retry_at_, now + kLookAgain);
     return;
   }
-  if (now >= quiet_until_ && room.strict) {
-    COPPICE_LOG(kInfo, "replaying the log does not fit {}: fetching a snapshot",
-                room.disk_bytes == 0 ? "in memory" : "on the disk");
-  } else if (now >= quiet_until_) {
-    COPPICE_LOG(kInfo, "the log entries that this node needs were truncated: fetching a snapshot");
-  }
+  reason_ = wish.reason;
+  if (now >= quiet_until_) COPPICE_LOG(kInfo, "{}: fetching a snapshot", Describe(reason_));
   // Such a voter still receives the log.
-  upstreams_ = voter_ && room.strict ? std::vector<api::Url>() : sources;
-  fetcher_.Begin({sources, place_.next_path(), at_least, bytes_per_s_, room,
+  upstreams_ = voter_ && reason_ != Reason::kTruncated ? std::vector<api::Url>() : sources;
+  fetcher_.Begin({sources, place_.next_path(), wish.at_least, bytes_per_s_, wish.room,
                   storage_.disk->FreeBytes(place_.parent()).value_or(UINT64_MAX)});
 }
 

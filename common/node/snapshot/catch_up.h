@@ -18,10 +18,10 @@
 namespace coppice::node {
 
 // CatchUp helps a node whose log does not have the entries that it needs next, and neither have the
-// others', or that lacks the space to replay them: it fetches the state of another node into a
-// directory beside the store's, applies what was committed meanwhile, and then makes that the
-// store's directory. What was there is removed once nobody reads it any more. Thread: the core
-// loop's.
+// others', or that lacks the space or the speed to replay them: it fetches the state of another
+// node into a directory beside the store's, applies what was committed meanwhile, and then makes
+// that the store's directory. What was there is removed once nobody reads it any more. Thread: the
+// core loop's.
 class CatchUp {
  public:
   struct Options {
@@ -31,6 +31,13 @@ class CatchUp {
     Spool::Options spool{};
   };
 
+  enum class Reason : std::uint8_t { kTruncated, kMemory, kDisk, kSlow };
+  struct Wish {
+    Reason reason = Reason::kTruncated;
+    Index at_least;
+    SnapshotRoom room{};
+  };
+
   // `turns` are those of whoever steps it. The storage's disk and the store outlive it.
   CatchUp(io::Turns& turns, process::Host& host, io::Transport& transport, mvcc::Store& store,
           Options options);
@@ -38,12 +45,13 @@ class CatchUp {
 
   // A state as of `at_least` or later is wanted, from the best of `sources` that has it. Nothing
   // happens while one is fetched already, or waits to be taken. To be said again until then.
-  void Want(Time now, const std::vector<api::Url>& sources, Index at_least, SnapshotRoom room);
+  void Want(Time now, const std::vector<api::Url>& sources, const Wish& wish);
   void Step(Time now);
   bool busy() const { return fetcher_.busy() || replay_.busy() || fetched_; }
   bool receiving() const { return fetcher_.receiving() || replay_.busy() || fetched_; }
-  // Whether the node needs a snapshot, and so is not ready: also between two attempts.
-  bool needed() const { return busy() || needed_until_ != kNever; }
+  Reason reason() const { return reason_; }  // of the last attempt
+  // Whether the node cannot go on without a snapshot, and so is not ready: also between attempts.
+  bool needed() const { return reason_ != Reason::kSlow && (busy() || needed_until_ != kNever); }
   // A node that has no upstream has no other reason to take a turn.
   Time NextDeadline() const;
   SnapshotProgress progress() const;
@@ -87,6 +95,7 @@ class CatchUp {
   Spool spool_;
   SpoolReplay replay_;
   const bool voter_;
+  Reason reason_ = Reason::kTruncated;
   std::vector<api::Url> upstreams_;         // of the spool; empty: there is to be none
   std::optional<StateFetcher::Head> head_;  // of the snapshot that the spool continues
   std::string failure_;                     // of the last attempt

@@ -35,7 +35,7 @@ class CatchUpTest : public StateFetcherTest {
         turns_, host_, dialer_, target_.store(),
         CatchUp::Options{
             storage_, Place(), 1U << 20, {{.self = NodeId(1), .window_bytes = 20'000}, 5000}});
-    catch_up_->Want(clock_.now, UrlsOf({"closed", "far"}), Index(1), {});
+    catch_up_->Want(clock_.now, UrlsOf({"closed", "far"}), {.at_least = Index(1)});
   }
   ~CatchUpTest() override {
     Step();

@@ -132,7 +132,7 @@ TEST_F(StateFetcherTest, WhenAllSourcesRefuseEachIsDialedOnceASecond) {
                    {.storage = storage_, .place = {}, .bytes_per_s = 1});
   for (int ms = 0; ms < 4500; ++ms) {
     catch_up.Step(clock_.now);
-    catch_up.Want(clock_.now, UrlsOf({"closed", "closed"}), Index(1), {});
+    catch_up.Want(clock_.now, UrlsOf({"closed", "closed"}), {.at_least = Index(1)});
     ASSERT_TRUE(catch_up.needed()) << "the node must not become ready between attempts";
     Step();
   }

@@ -247,7 +247,7 @@ class ReplicaCoreTest : public testing::Test {
     return rows;
   }
   bool Stuck() const { return core_->applier().stuck(); }
-  bool Behind() const { return core_->applier().behind(); }
+  bool Behind() const { return core_->applier().overflow_bytes() > 0; }
   // What happens to the gate's rounds.
   void Answer(const replica::ReadGate::Input& input) {
     log_.answers.push_back(input);

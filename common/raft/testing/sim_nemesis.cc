@@ -75,13 +75,6 @@ void LosePower(SimCluster& cluster) {
   }
 }
 
-void ApplySlowly(SimCluster& cluster, int node, Rng& rng) {
-  OwnHealth own;
-  own.apply_wait = own.health.apply_max = rng.Between(0, 3) * kSecond;
-  own.health.backlog_full = own.apply_wait > 0 && rng.Chance(0.7);
-  cluster.Step(node, own);
-}
-
 }  // namespace
 
 void Disturb(SimCluster& cluster, Rng& rng) {
@@ -123,7 +116,7 @@ void Disturb(SimCluster& cluster, Rng& rng) {
       return LoseLeader(cluster, rng);
     case 24:
     case 25:
-      return ApplySlowly(cluster, node, rng);
+      return cluster.Step(node, OwnHealth{{.apply_max = rng.Between(0, 3) * kSecond}});
     case 18:
     case 19:
       return Isolate(cluster, target);

@@ -1,20 +1,20 @@
-#include "voter/sync_times.h"
+#include "common/node/core/wait_times.h"
 
 #include <gtest/gtest.h>
 
-namespace coppice::voter {
+namespace coppice::node {
 namespace {
 
-TEST(SyncTimes, AFastSyncCountsAsZero) {
-  SyncTimes times(100 * kMillisecond);
+TEST(WaitTimes, AFastSyncCountsAsZero) {
+  WaitTimes times(100 * kMillisecond);
   times.Began(0);
   EXPECT_EQ(times.Age(99 * kMillisecond), 0);
   times.Ended(99 * kMillisecond);
   EXPECT_EQ(times.RecentMax(kSecond), 0);
 }
 
-TEST(SyncTimes, ASlowSyncCountsWhileItRunsAndForAWhileAfter) {
-  SyncTimes times(100 * kMillisecond);
+TEST(WaitTimes, ASlowSyncCountsWhileItRunsAndForAWhileAfter) {
+  WaitTimes times(100 * kMillisecond);
   times.Began(0);
   EXPECT_EQ(times.RecentMax(1250 * kMillisecond), 1200 * kMillisecond);
   times.Ended(2 * kSecond);
@@ -22,8 +22,8 @@ TEST(SyncTimes, ASlowSyncCountsWhileItRunsAndForAWhileAfter) {
   times.Ended(3 * kSecond + kMillisecond);
   EXPECT_EQ(times.Age(4 * kSecond), 0);
   EXPECT_EQ(times.RecentMax(4 * kSecond), 2 * kSecond);
-  EXPECT_EQ(times.RecentMax(2 * kSecond + SyncTimes::kRemembered), 0);
+  EXPECT_EQ(times.RecentMax(2 * kSecond + WaitTimes::kRemembered), 0);
 }
 
 }  // namespace
-}  // namespace coppice::voter
+}  // namespace coppice::node
