@@ -3,14 +3,6 @@ coppice_library(client_core
           session_revision.cc watch_resume.cc
   DEPS base)
 
-# Programs written for release 0.1 include these headers as common/client/NAME.h.
-foreach(name client core driver endpoints retry session_revision stubs types watch_resume watcher)
-  file(CONFIGURE OUTPUT forwarding/common/client/${name}.h
-       CONTENT "#pragma once\n#include <client/${name}.h>\n")
-endforeach()
-target_include_directories(${COPPICE_TARGET_PREFIX}client_core
-  INTERFACE "$<BUILD_INTERFACE:${CMAKE_CURRENT_BINARY_DIR}/forwarding>")
-
 # g++ 12 with TSan sees uninitialized members where a std::variant's other alternative is moved.
 if(COPPICE_SANITIZE AND CMAKE_CXX_COMPILER_ID STREQUAL "GNU")
   set_source_files_properties(core.cc PROPERTIES COMPILE_OPTIONS -Wno-maybe-uninitialized)
@@ -35,7 +27,7 @@ if(COPPICE_BUILD_TESTS)
 endif()
 
 coppice_test(client_test
-  SOURCES client_test.cc login_test.cc old_paths_test.cc
+  SOURCES client_test.cc login_test.cc
   DEPS client)
 
 if(COPPICE_BUILD_PROGRAMS)

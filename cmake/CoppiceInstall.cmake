@@ -76,7 +76,7 @@ foreach(header IN LISTS headers)
   get_filename_component(folder ${header} DIRECTORY)
   install(FILES ${header} DESTINATION "${header_folder}/${folder}" COMPONENT development)
 endforeach()
-install(DIRECTORY "${PROJECT_BINARY_DIR}/proto/generated/" "${PROJECT_BINARY_DIR}/client/forwarding/"
+install(DIRECTORY "${PROJECT_BINARY_DIR}/proto/generated/"
         DESTINATION "${header_folder}" COMPONENT development FILES_MATCHING PATTERN "*.h")
 
 configure_file(cmake/CoppiceConfig.cmake.in package/CoppiceConfig.cmake @ONLY)

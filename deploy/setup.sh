@@ -49,7 +49,6 @@ EXTRA+=(podman netavark aardvark-dns iptables)
 # Docker's containerd.io has its own runc, and apt would remove it to install Debian's.
 [ -x /usr/bin/runc ] || EXTRA+=(runc)
 EXTRA+=(zsh fish)  # for coppicectl's completion scripts
-EXTRA+=(libwslay-dev)  # the upgrade test builds releases 0.3 to 0.10, which need it
 
 checkout=$(cd "$(dirname "${BASH_SOURCE[0]}")/.." && pwd -P)
 TOOLCHAIN=$checkout/build/toolchain

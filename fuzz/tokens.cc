@@ -91,7 +91,7 @@ void CheckRulesUpdates(Input& input) {
       COPPICE_CHECK(rules == before && connection.base == base, "a refusal changes nothing");
       continue;
     }
-    COPPICE_CHECK(rules->index >= connection.index);
+    COPPICE_CHECK(rules->index >= connection.base->index);
     COPPICE_CHECK(before == nullptr || rules == before || rules->index > before->index);
   }
 }
@@ -111,7 +111,7 @@ void CheckSessionsDeltas(Input& input) {
   }
 }
 
-// One connection gets deltas, and the other the updates of an older backend.
+// Both connections get each delta, in changing order.
 std::string RulesUpdatesSeed() {
   using Kind = auth::Change::Kind;
   const std::vector<auth::Change> changes = {
@@ -129,11 +129,10 @@ std::string RulesUpdatesSeed() {
   for (const auth::Change& change : changes) {
     const auth::RulesPtr sent = rules;
     auth::ApplyChange(change, rules->index + 1, rules);
-    const bool delta_first = rules->index.value() % 3 != 0;
-    for (const bool delta : {delta_first, !delta_first}) {
-      seed += delta ? '\1' : '\0';
-      PutChunk(seed,
-               (delta ? auth::EncodeRulesDelta : auth::EncodeRulesUpdate)(sent.get(), *rules));
+    const bool first = rules->index.value() % 3 != 0;
+    for (const bool connection : {first, !first}) {
+      seed += connection ? '\1' : '\0';
+      PutChunk(seed, auth::EncodeRulesDelta(sent.get(), *rules));
     }
   }
   return seed;

@@ -31,8 +31,7 @@ void PrintNow(std::string_view text) {
 Outcome ReportAttachCall(Context& context, const AttachResult& result) {
   if (result.status.code() == StatusCode::kUnimplemented) {
     return Error(
-        "the server cannot attach to etcd; upgrade every node to Coppice 0.7 or later, "
-        "and give --endpoints the addresses of Coppice, not of etcd");
+        "the server cannot attach to etcd; give --endpoints the addresses of Coppice, not of etcd");
   }
   Outcome failed = context.session.Report(result);
   if (failed && result.reached) failed->message = EscapeControls(failed->message);

@@ -58,14 +58,9 @@ std::string MemberUseText(const coppice::EtcdMemberUse& use) {
                      use.requests() == 1 ? "" : "s");
 }
 
-// Releases before 0.11 gave this reason, without comparing the keys.
 std::string RemedyLine(const AttachReply& status) {
   if (status.mode() != AttachReply::DIVERGED) return "";
-  const bool unconfirmed = status.problem().find("etcd's hash at revision") != std::string::npos;
-  return fmt::format("Remedy: recreate this cluster with empty data directories{}\n",
-                     unconfirmed ? "; before 0.11, this was also reported falsely for an etcd that "
-                                   "was once restored with --bump-revision"
-                                 : "");
+  return "Remedy: recreate this cluster with empty data directories\n";
 }
 
 // The failure `what`, with the server's reason if it gives one.

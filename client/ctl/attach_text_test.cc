@@ -42,11 +42,9 @@ TEST(AttachStatusText, HasALagOnlyWhileTheClusterCopies) {
   EXPECT_EQ(AttachStatusText(status), "Mode: own\nWrite pause: 31ms\n");
 }
 
-TEST(AttachStatusText, SaysThatAnOldReleasesHashMismatchMayBeFalse) {
+TEST(AttachStatusText, GivesTheRemedyForADivergedCopy) {
   Attached status = InMode(Attached::DIVERGED);
   EXPECT_TRUE(AttachStatusText(status).ends_with("empty data directories\n"));
-  status.set_problem("etcd's hash at revision 5 is 1, and this cluster's 2");
-  EXPECT_TRUE(AttachStatusText(status).ends_with("--bump-revision\n"));
 }
 
 TEST(DirectUseText, NamesWhatTheSurveyMissed) {

@@ -86,10 +86,8 @@ class ClusterCommand final : public Command {
     const std::optional<ClusterFindings> reported = ParseFindings(report);
     ClusterFindings findings = reported.value_or(ClusterFindings());
     if (!unknown) AskOthers(context, reply, findings);
-    if (!reported && !report.empty()) AddNodeProblems(reply, findings);
-    if (!unknown && report.empty()) {
-      findings.problems.emplace_back(
-          "Only alarms were checked: the server sent no report, which needs Coppice 0.11.");
+    if (!unknown && !reported) {
+      findings.problems.emplace_back("Only alarms were checked: the server sent no report.");
     }
     if (!reported) AddAlarms(context, findings.problems);
     for (const std::string& problem : findings.problems) reply.add_problems(problem);
@@ -150,28 +148,6 @@ class ClusterCommand final : public Command {
       const bool settled = reply.report().find(R"("contact":"connecting")") == std::string::npos;
       if (settled || polls == kPollsMax) return reply.report();
       std::this_thread::sleep_for(std::chrono::milliseconds(850));
-    }
-  }
-
-  // For a server that reports no problems itself: those that the table shows.
-  static void AddNodeProblems(const coppice::ClusterStatusResponse& reply,
-                              ClusterFindings& findings) {
-    findings.caveats.emplace_back(
-        "Only alarms and the nodes' health were checked: the server sent no findings, which need "
-        "Coppice 0.14.");
-    std::map<std::string, std::vector<std::string>> names;
-    bool has_leader = false;
-    for (const coppice::Node& node : reply.nodes()) {
-      has_leader = has_leader || node.is_leader();
-      if (node.healthy()) continue;
-      names[findings.unready.contains(node.id()) ? "not ready" : "unreachable"].push_back(
-          Printable(node.name()));
-    }
-    if (!has_leader) findings.problems.emplace_back("No leader: No voter is known to lead.");
-    for (const auto& [status, list] : names) {
-      findings.problems.push_back(fmt::format("{} node{} {}: {}", list.size(),
-                                              list.size() == 1 ? "" : "s", status,
-                                              fmt::join(list, ", ")));
     }
   }
 
@@ -307,10 +283,7 @@ class ClusterCommand final : public Command {
     }
     if (own.member_id() != node.id()) return false;
     for (const coppice::Node& row : own.nodes()) {
-      if (row.id() != node.id()) continue;
-      const std::string version = node.version();
-      node = row;
-      if (row.version().empty()) node.set_version(version);  // a release before 0.3
+      if (row.id() == node.id()) node = row;
     }
     return true;
   }

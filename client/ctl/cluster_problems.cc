@@ -19,10 +19,6 @@ std::string ReportedText(const nlohmann::json& text) {
                              {{R"(\\)", R"(\)"}, {R"(\")", R"(")"}});
 }
 
-std::uint64_t AppliedBy(const nlohmann::json& node) {
-  return node.contains("state") ? node.at("state").value("applied", std::uint64_t{0}) : 0;
-}
-
 ClusterFindings FindingsOf(const nlohmann::json& report) {
   ClusterFindings findings;
   for (const nlohmann::json& problem : report.at("problems")) {
@@ -38,21 +34,15 @@ ClusterFindings FindingsOf(const nlohmann::json& report) {
     findings.limited_by = ReportedText(verdict.at("resource"));
     findings.verdict = ReportedText(verdict.at("text"));
   }
-  std::uint64_t newest = 0;
-  for (const nlohmann::json& node : report.at("nodes")) newest = std::max(newest, AppliedBy(node));
   for (const nlohmann::json& node : report.at("nodes")) {
     const nlohmann::json state = node.value("state", nlohmann::json::object());
-    const std::uint64_t applied = AppliedBy(node);
     const std::uint64_t id = std::strtoull(node.at("id").get<std::string>().c_str(), nullptr, 16);
-    if (node.contains("lag")) {
-      findings.lag[id] = node.at("lag").get<std::uint64_t>();
-    } else if (node.contains("unready") && node.value("role", "") != "proxy") {
-      findings.lag[id] = newest - applied;  // a release before 0.16 does not compute it
-    }
+    if (node.contains("lag")) findings.lag[id] = node.at("lag").get<std::uint64_t>();
     if (node.contains("unready")) findings.unready[id] = ReportedText(node.at("unready"));
     if (node.value("unready", "").starts_with("joining: ")) {
       findings.joining[id] = {state.value("term", std::uint64_t{0}),
-                              state.value("revision", std::int64_t{0}), applied};
+                              state.value("revision", std::int64_t{0}),
+                              state.value("applied", std::uint64_t{0})};
     }
     if (!node.contains("peer_urls")) continue;
     findings.unreachable_at[id] = fmt::format("{} ({})", ReportedText(node.at("peer_urls")),

@@ -38,7 +38,7 @@ struct ClusterFindings {
   std::string UtilizationLine() const;
 };
 
-// Reads a report of /ui/data. Empty if it is malformed, or from a release before 0.14. Pure.
+// Reads a report of /ui/data. Empty if it is malformed. Pure.
 std::optional<ClusterFindings> ParseFindings(std::string_view report);
 
 }  // namespace coppice::ctl

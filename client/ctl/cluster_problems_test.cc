@@ -22,7 +22,7 @@ TEST(ClusterFindings, AreTheServersWordsWithoutControlCharacters) {
   EXPECT_THAT(findings->unready, testing::ElementsAre(testing::Pair(255U, "no leader")));
 }
 
-TEST(ClusterFindings, AreAbsentFromAMalformedOrOlderReport) {
+TEST(ClusterFindings, AreAbsentFromAMalformedReport) {
   for (const char* report : {"", "{}", R"({"nodes": []})", R"({"problems": [7]})"}) {
     EXPECT_FALSE(ParseFindings(report)) << report;
   }

@@ -95,7 +95,7 @@ class DuCommand final : public Command {
           return status;
         });
     if (failed && unimplemented) {
-      return Error("the server does not support du; it needs Coppice 0.8 or later on every node");
+      return Error("the server does not support du; it needs Coppice");
     }
     if (!failed) PrintDu(reply, context.options);
     return failed;

@@ -116,7 +116,7 @@ Outcome Await(Context& context, const std::stop_token& stop, std::string& silent
 }
 
 // Runs `contend` with a lease, and again with a new one each time it names a `silent` endpoint.
-// The old lease is not reused: etcd and nodes before 0.16 may delete the key of a canceled call
+// The old lease is not reused: etcd may delete the key of a canceled call
 // even after a retry has returned it.
 using Contend = std::function<Outcome(Context&, const KeptLease&, std::string& silent)>;
 Outcome WithLease(Context& context, std::int64_t ttl, const Contend& contend) {

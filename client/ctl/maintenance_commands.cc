@@ -7,6 +7,7 @@
 
 #include "client/ctl/command.h"
 #include "client/ctl/text.h"
+#include "common/base/version.h"
 #include "common/process/flags/flag_values.h"
 
 namespace coppice::ctl {
@@ -163,7 +164,8 @@ class DowngradeCommand final : public Command {
     request.set_action(action_);
     if (takes_version()) {
       if (arguments.size() != 1 || arguments[0].empty()) {
-        return BadArgs(name() + " takes one target version, such as 0.2");
+        return BadArgs(name() + " takes one target version, such as " +
+                       VersionName(kPreviousVersion));
       }
       request.set_version(arguments[0]);
     }

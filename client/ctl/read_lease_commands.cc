@@ -25,7 +25,7 @@ Outcome CallReadLease(Context& context, Kind kind,
         return status;
       });
   if (!failed || !unimplemented) return failed;
-  return Error("the server does not have read leases; upgrade every node to Coppice 0.4 or later");
+  return Error("the server does not have read leases; they need Coppice");
 }
 
 // Changes the list, and prints `sentence` if that succeeds.

@@ -27,7 +27,7 @@ Outcome CallTop(Session& session, std::stop_token stop, coppice::TopResponse& re
       });
   if (options.stop.stop_requested()) return {};
   if (result.status.code() == StatusCode::kUnimplemented) {
-    return Error("the server does not support top; it needs Coppice 0.8 or later");
+    return Error("the server does not support top; it needs Coppice");
   }
   if (Outcome failed = session.Report(result)) return failed;
   if (Outcome failed = session.CheckReplySize(result.reply)) return failed;

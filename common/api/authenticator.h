@@ -23,8 +23,6 @@
 
 namespace coppice::api {
 
-constexpr MinorVersion kAcceptedTokensVersion = 5;  // io::AuthenticatedBy::kAcceptedToken
-
 // Authenticator finds out who the callers of one loop are, on any tier. It caches checked tokens,
 // reports the simple tokens in use to the leader so that they do not expire, and writes the audit
 // lines of refusals.

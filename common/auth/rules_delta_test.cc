@@ -87,7 +87,7 @@ TEST_F(RulesDelta, RestoredRulesAreNotMistakenForEmptyOnes) {
   ASSERT_TRUE(Send(restored, empty, first));
   rules.Apply({{Change::Kind::kDeleteUser, "alice"}});
   ASSERT_TRUE(Send(empty, rules.now, first));
-  EXPECT_EQ(EncodeRulesUpdate(nullptr, *proxy), EncodeRulesUpdate(nullptr, *rules.now));
+  EXPECT_EQ(EncodeRulesDelta(nullptr, *proxy), EncodeRulesDelta(nullptr, *rules.now));
 }
 
 TEST_F(RulesDelta, OnlyAChangeThatCanTakeARightAwayRechecksWatches) {

@@ -19,18 +19,20 @@ std::string BuildVersion();
 // understands, so a change that adds either must raise it.
 using MinorVersion = std::uint16_t;
 constexpr MinorVersion kUnknownVersion = 0;
+constexpr MinorVersion kOwnVersion = 17;
+// The oldest release that may be a peer, and the only target of a downgrade.
+constexpr MinorVersion kPreviousVersion = kOwnVersion - 1;
+
+// The oldest release that can open data with each feature (replica::ClusterVersion::storage).
 constexpr MinorVersion kFirstVersion = 1;
 constexpr MinorVersion kLeasesVersion = 2;     // leases, member changes, snapshots
 constexpr MinorVersion kUnixPeersVersion = 3;  // unix:// peer URLs in the member list
 constexpr MinorVersion kAuthVersion = 3;       // users and roles
 constexpr MinorVersion kReadLeasesVersion = 4;
-constexpr MinorVersion kRejoinVersion = 6;         // a voter asks for its member to be replaced
-constexpr MinorVersion kAttachVersion = 7;         // entries that copy an etcd
-constexpr MinorVersion kHealthVersion = 9;         // voters report their health to the leader
-constexpr MinorVersion kCheapDeletesVersion = 15;  // a smaller memory reserve for deletes
+constexpr MinorVersion kAttachVersion = 7;  // entries that copy an etcd
+
+constexpr MinorVersion kHealthVersion = 9;  // voters report their health to the leader
 constexpr MinorVersion kFleetVersion = 16;  // messages whose size is independent of the fleet
-constexpr MinorVersion kStampsVersion = 16;
-constexpr MinorVersion kOwnVersion = 17;
 
 // Returns "0.N", or "unknown".
 std::string VersionName(MinorVersion version);

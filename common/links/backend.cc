@@ -181,16 +181,9 @@ COPPICE_FLATTEN void Backend::Send(const api::Request& request,
   io::Envelope envelope;
   envelope.principal = request.principal.name;
   envelope.authenticated_by = request.principal.by;
-  if (envelope.authenticated_by == io::AuthenticatedBy::kAcceptedToken &&
-      link_.connection()->peer().version < api::kAcceptedTokensVersion) {
-    envelope.authenticated_by = io::AuthenticatedBy::kNone;
-  }
   envelope.token = request.principal.token;
   envelope.epoch = request.principal.epoch;
   envelope.consistency = request.consistency;
-  if (link_.connection()->peer().version < kReadLeasesVersion) {
-    envelope.consistency.mode = WithoutLease(request.consistency.mode);
-  }
   envelope.hops = request.hops;
   envelope.pacing = request.pacing;
   envelope.client = TagOf(request.origin);

@@ -51,75 +51,31 @@ TEST_F(BackendTest, ANewConnectionToAServerThatGoesAwayNeverAccepts) {
   EXPECT_EQ(server.outstanding(), 0U);
 }
 
-TEST_F(BackendTest, AServerExpectsNoGoAwayFromAnOlderRelease) {
-  io::TransportOptions options;
-  options.hello.node_id = 3;
-  options.hello.version = 11;
-  near = network.Join(options);
+TEST_F(BackendTest, HeldWritesDoNotFillTheConnectionAndTheSenderIsTold) {
   Connect();
-  server.GoAway();
-  EXPECT_EQ(server.outstanding(), 0U);
-}
-
-class BackendHeldTest : public BackendTest {
- protected:
-  // A sender of that release has more writes held than its connection has capacity for.
-  void HoldWritesFrom(MinorVersion version) {
-    io::TransportOptions options;
-    options.hello.node_id = 3;
-    options.hello.version = version;
-    near = network.Join(options);
-    Connect();
-    for (std::size_t i = 0; i < 20; ++i) {
-      Ask(std::string(1U << 20, 'x'));
-      ASSERT_EQ(node.asked.size(), i + 1);
-      node.asked.back().replier->OnHeld();
-    }
-    Answer("done");
-    EXPECT_EQ(outcomes.front().body, "done");
+  for (std::size_t i = 0; i < 20; ++i) {
+    Ask(std::string(1U << 20, 'x'));
+    ASSERT_EQ(node.asked.size(), i + 1);
+    node.asked.back().replier->OnHeld();
   }
-};
-
-TEST_F(BackendHeldTest, HeldWritesDoNotFillTheConnectionAndTheSenderIsTold) {
-  HoldWritesFrom(kOwnVersion);
+  Answer("done");
+  EXPECT_EQ(outcomes.front().body, "done");
   for (const Outcome& outcome : outcomes) EXPECT_EQ(outcome.held, 1);
 }
 
-TEST_F(BackendHeldTest, AnOlderSenderIsNotTold) {
-  HoldWritesFrom(kReadLeasesVersion);
-  for (const Outcome& outcome : outcomes) EXPECT_EQ(outcome.held, 0);
-}
-
-class BackendVersionTest : public BackendTest {
- protected:
-  // Sends a leased read to a peer of that release, which serves it at the level that it was asked.
-  ReadMode ServedBy(MinorVersion version) {
-    io::TransportOptions options;
-    options.hello.node_id = 3;
-    options.hello.version = version;
-    far = network.Join(options);
-    ListenWith(server);
-    Connect();
-    api::Request request;
-    request.method = api::Method::kRange;
-    request.consistency.mode = ReadMode::kLeased;
-    Outcome& outcome = outcomes.emplace_back();
-    backend->Send(request, std::make_unique<NotingReplier>(outcome));
-    network.DeliverAll();
-    const HoldingNode::Asked& asked = node.asked.at(0);
-    asked.replier->Ok({}, {NodeId(3), asked.request.consistency.mode});
-    network.DeliverAll();
-    EXPECT_EQ(outcome.answers, 1);
-    return outcome.served.mode;
-  }
-};
-
-TEST_F(BackendVersionTest, ALeasedReadStaysLeasedInBothDirections) {
-  EXPECT_EQ(ServedBy(kReadLeasesVersion), ReadMode::kLeased);
-}
-
-TEST_F(BackendVersionTest, APeerWithoutReadLeasesIsAskedForALinearizableRead) {
-  EXPECT_EQ(ServedBy(kReadLeasesVersion - 1), ReadMode::kLinearizable);
+TEST_F(BackendTest, ALeasedReadStaysLeasedInBothDirections) {
+  Connect();
+  api::Request request;
+  request.method = api::Method::kRange;
+  request.consistency.mode = ReadMode::kLeased;
+  Outcome& outcome = outcomes.emplace_back();
+  backend->Send(request, std::make_unique<NotingReplier>(outcome));
+  network.DeliverAll();
+  const HoldingNode::Asked& asked = node.asked.at(0);
+  asked.replier->Ok({}, {NodeId(3), asked.request.consistency.mode});
+  network.DeliverAll();
+  EXPECT_EQ(outcome.answers, 1);
+  EXPECT_EQ(outcome.served.mode, ReadMode::kLeased);
 }
 
 TEST_F(BackendTest, ThePrincipalArrivesAsItWasSent) {

@@ -2,7 +2,6 @@
 
 #include <algorithm>
 #include <map>
-#include <optional>
 #include <set>
 #include <string>
 #include <string_view>
@@ -16,7 +15,6 @@
 namespace coppice::links {
 namespace {
 
-using api::KeepWeaker;
 using api::MayBeWeaker;
 using api::Weakness;
 
@@ -28,14 +26,6 @@ struct PublishedUrl {
 
 std::vector<PublishedUrl> UrlsOfTier(const std::vector<const replica::Registration*>& nodes,
                                      NodeRole tier) {
-  // By number of URLs and position: the weakest default that a node has published.
-  std::map<std::pair<std::size_t, std::size_t>, std::optional<ListenerDefault>> usual;
-  for (const replica::Registration* node : nodes) {
-    if (node->role != tier) continue;
-    for (std::size_t i = 0; i < node->read_defaults.size(); ++i) {
-      KeepWeaker(usual[{node->read_defaults.size(), i}], node->read_defaults[i]);
-    }
-  }
   std::vector<PublishedUrl> urls;
   for (const replica::Registration* node : nodes) {
     if (node->role != tier) continue;
@@ -44,8 +34,8 @@ std::vector<PublishedUrl> UrlsOfTier(const std::vector<const replica::Registrati
     if (count > 1) assumed.mode = ReadMode::kSerializable;
     for (std::size_t i = 0; i < count; ++i) {
       const bool published = node->read_defaults.size() == count;
-      urls.push_back({node->id, node->client_urls[i],
-                      published ? node->read_defaults[i] : usual[{count, i}].value_or(assumed)});
+      urls.push_back(
+          {node->id, node->client_urls[i], published ? node->read_defaults[i] : assumed});
     }
   }
   return urls;

@@ -29,9 +29,8 @@ namespace coppice::links {
 // A listener with a namespace lists only the URLs of its tier that have all its options, or else
 // its own. No other listener lists those.
 //
-// Releases before 0.5 do not publish their defaults. Such a node is assumed to be configured like
-// the nodes of its tier that publish as many URLs. Without those, a single URL is assumed to be
-// linearizable, and several to be serializable.
+// A registration that was stored without defaults counts as linearizable if it has a single URL,
+// and otherwise as serializable.
 void ChooseClientUrls(const std::vector<const replica::Registration*>& nodes, NodeRole tier,
                       const ListenerDefault& wanted, etcdserverpb::MemberListResponse& list);
 

@@ -143,15 +143,15 @@ TEST_F(MemberUrlsTest, ADefaultWithPrefixesIsNeverReplacedByOneForOtherKeys) {
   EXPECT_EQ(api::ReadDefaultsOf({{"c", 1}}, one_port).at(0), DefaultOf(kAnyAge));
 }
 
-TEST_F(MemberUrlsTest, AnOlderNodeIsAssumedToBeConfiguredLikeItsTier) {
+TEST_F(MemberUrlsTest, AStoredNodeWithoutDefaultsIsListedOnlyIfItHasOneUrl) {
   Add(NodeRole::kVoter, {"v1"}, {});
   Add(NodeRole::kProxy, {"p1", "p1b"}, {"", kHalfSecond});
   Add(NodeRole::kProxy, {"p2", "p2b"}, {});
   Add(NodeRole::kProxy, {"p3"}, {});
   Add(NodeRole::kProxy, {"p4x", "p4y", "p4z"}, {});
   EXPECT_EQ(Listed(NodeRole::kVoter, ""), "v1 ;");
-  EXPECT_EQ(Listed(NodeRole::kProxy, ""), "p1 p2 p3 ;");
-  EXPECT_EQ(Listed(NodeRole::kProxy, kHalfSecond), "p1b p2b ;");
+  EXPECT_EQ(Listed(NodeRole::kProxy, ""), "p1 p3 ;");
+  EXPECT_EQ(Listed(NodeRole::kProxy, kHalfSecond), "p1b ;");
 }
 
 TEST_F(MemberUrlsTest, ANamespaceListsItsOwnKindOrItselfAndNoOtherListsIt) {

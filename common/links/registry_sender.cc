@@ -10,29 +10,12 @@ void RegistrySender::SendChanges() {
   std::vector<RegistryFeed::Message> messages;
   feed_.SendChanges(messages);
   Send(messages);
-  if (std::exchange(old_proxies_have_, version()) == version()) return;
-  for (const auto& [id, connection] : old_proxies_) SendContents(*connection);
 }
 
 void RegistrySender::Describe(replica::NodeState& state) const {
   state.registry_version = version();
   state.registry_sent = feed_.sent_version();
   state.proxies = feed_.registry().proxies();
-}
-
-void RegistrySender::OnOpen(io::Connection& connection) {
-  const io::Hello& peer = connection.peer();
-  if (peer.role != NodeRole::kProxy || peer.version != kFirstVersion) return;
-  old_proxies_[connection.id()] = &connection;
-  SendContents(connection);
-}
-
-void RegistrySender::SendContents(io::Connection& connection) const {
-  const std::string contents = feed_.registry().EncodeContents();
-  io::Frame frame;
-  frame.type = io::FrameType::kRegistry;
-  frame.payload = contents;
-  connection.Send(frame);
 }
 
 void RegistrySender::OnFollow(io::Connection& connection, std::string_view payload) {
@@ -54,7 +37,6 @@ void RegistrySender::OnFollow(io::Connection& connection, std::string_view paylo
 
 void RegistrySender::OnClosed(const io::Connection& connection) {
   followers_.erase(connection.id());
-  old_proxies_.erase(connection.id());
   feed_.Leave(connection.id());
 }
 

@@ -22,9 +22,6 @@ class RegistrySender {
   // Sends what changed since the last call: changes that come together leave together.
   void SendChanges();
 
-  // A proxy of release 0.1 never asks to follow. It expects the whole contents on each connection,
-  // at the start and after every change.
-  void OnOpen(io::Connection& connection);
   // A kRegistryFollow frame; malformed ones end the connection.
   void OnFollow(io::Connection& connection, std::string_view payload);
   void OnClosed(const io::Connection& connection);
@@ -36,12 +33,9 @@ class RegistrySender {
 
  private:
   void Send(const std::vector<replica::RegistryFeed::Message>& messages);
-  void SendContents(io::Connection& connection) const;
 
   replica::RegistryFeed feed_;
   std::unordered_map<std::uint64_t, io::Connection*> followers_;
-  std::unordered_map<std::uint64_t, io::Connection*> old_proxies_;
-  std::uint64_t old_proxies_have_ = 0;  // this version of the registry
 };
 
 }  // namespace coppice::links

@@ -58,8 +58,6 @@ constexpr Micros kInUseFor = 10 * kSecond;         // after a request: longer th
 constexpr Micros kIdleAfter = 200 * kMillisecond;  // without a request, if none is unanswered
 constexpr std::uint32_t kSlotsMax = 1U << 18;      // streams whose cancellation is heard
 constexpr std::size_t kStatusBytesMax = 1024;      // in flight on a connection without replies
-constexpr MinorVersion kHeldFrameVersion = 5;
-constexpr MinorVersion kGoAwayEchoVersion = 12;
 
 void PutError(io::Connection& connection, io::Frame frame, const Status& status,
               bool not_proposed) {
@@ -73,7 +71,7 @@ void PutError(io::Connection& connection, io::Frame frame, const Status& status,
 
 void SendHeld(io::Connection& connection, io::Frame frame) {
   frame.type = io::FrameType::kHeld;
-  if (connection.peer().version >= kHeldFrameVersion) connection.Send(frame);
+  connection.Send(frame);
 }
 
 // More than the whole limit fits as soon as half of the limit is free.
@@ -139,9 +137,7 @@ struct RequestServer::Peer {
   void Await(StreamReplier& replier);
   void Cancel(io::StreamId stream);
   void GoAway() {
-    const io::Hello& hello = connection->peer();
-    owes_echo = hello.version >= kGoAwayEchoVersion &&
-                hello.connection_class == io::ConnectionClass::kRequest;
+    owes_echo = connection->peer().connection_class == io::ConnectionClass::kRequest;
     if (owes_echo) connection->Send({.type = io::FrameType::kGoAway, .stream = {}, .payload = {}});
   }
   Lane& LaneOf(std::size_t bytes) {
@@ -175,7 +171,7 @@ struct RequestServer::Peer {
   std::uint64_t places = 0;  // given out so far
   Time asked_at = 0;         // when the last request came
   std::uint64_t number = 0;  // spreads the idle connections' statuses over the ticks
-  bool may_idle = false;     // it is a proxy that understands NodeState::idle
+  bool may_idle = false;     // it is a proxy
   bool told_idle = false;    // by the last status
   bool waking = false;       // ServePostponed is on its way
   bool owes_echo = false;    // of kGoAway
@@ -447,12 +443,10 @@ void RequestServer::OnOpen(io::Connection& connection) {
   }
   peer->connection = &connection;
   peer->number = opened_++;
-  peer->may_idle =
-      connection.peer().role == NodeRole::kProxy && connection.peer().version >= kFleetVersion;
+  peer->may_idle = connection.peer().role == NodeRole::kProxy;
   if (going_away_) peer->GoAway();  // before the greeting, which lets the peer send
   peers_.emplace(connection.id(), std::move(peer));
   if (greet_) greet_(connection);
-  if (registry_ != nullptr) registry_->OnOpen(connection);
   if (rules_ != nullptr) rules_->OnOpen(connection);
 }
 

@@ -3,13 +3,11 @@
 #include <string>
 
 #include "common/auth/rules_wire.h"
-#include "common/base/version.h"
 
 namespace coppice::links {
 
 void RulesSender::OnOpen(io::Connection& connection) {
-  const io::Hello& peer = connection.peer();
-  if (peer.role != NodeRole::kProxy || peer.version < kAuthVersion) return;
+  if (connection.peer().role != NodeRole::kProxy) return;
   Send(proxies_[connection.id()] = {&connection}, newest_());
 }
 
@@ -47,21 +45,18 @@ void RulesSender::Send(Proxy& proxy, const auth::RulesPtr& rules) {
       rules->roles->empty()) {
     return;  // the cluster has never used authentication
   }
-  const std::string& update =
-      Encode(before, rules, /*delta=*/proxy.connection->peer().version >= kFleetVersion);
+  const std::string& update = Encode(before, rules);
   proxy.connection->Send({.type = io::FrameType::kAuthRules, .stream = {}, .payload = update});
 }
 
-const std::string& RulesSender::Encode(const auth::RulesPtr& before, const auth::RulesPtr& rules,
-                                       bool delta) {
+const std::string& RulesSender::Encode(const auth::RulesPtr& before, const auth::RulesPtr& rules) {
   constexpr std::size_t kEncodedMax = 8;
   if (std::exchange(encoded_for_, rules) != rules) encoded_.clear();
   for (const Encoded& each : encoded_) {
-    if (each.before == before && each.delta == delta) return each.payload;
+    if (each.before == before) return each.payload;
   }
   if (encoded_.size() == kEncodedMax) encoded_.erase(encoded_.begin());
-  const auto encode = delta ? auth::EncodeRulesDelta : auth::EncodeRulesUpdate;
-  encoded_.push_back({before, delta, encode(before.get(), *rules)});
+  encoded_.push_back({before, auth::EncodeRulesDelta(before.get(), *rules)});
   return encoded_.back().payload;
 }
 

@@ -36,12 +36,11 @@ class RulesSender {
   };
   struct Encoded {
     auth::RulesPtr before;
-    bool delta = false;
     std::string payload;
   };
   void Send(Proxy& proxy, const auth::RulesPtr& rules);
   // The result is valid until the next call.
-  const std::string& Encode(const auth::RulesPtr& before, const auth::RulesPtr& rules, bool delta);
+  const std::string& Encode(const auth::RulesPtr& before, const auth::RulesPtr& rules);
 
   const std::function<const auth::RulesPtr&()> newest_;
   std::map<std::uint64_t, Proxy> proxies_;  // by connection

@@ -14,13 +14,10 @@
 namespace coppice::links {
 namespace {
 
-// RulesConnection queues the payloads that a proxy of the given release has not read yet.
+// RulesConnection queues the payloads that a proxy has not read yet.
 class RulesConnection final : public io::Connection {
  public:
-  RulesConnection(std::uint64_t id, MinorVersion version) : id_(id) {
-    hello_.role = NodeRole::kProxy;
-    hello_.version = version;
-  }
+  explicit RulesConnection(std::uint64_t id) : id_(id) { hello_.role = NodeRole::kProxy; }
   const io::Hello& peer() const override { return hello_; }
   std::string& BeginFrame(const io::Frame& /*frame*/, std::size_t /*payload_size*/) override {
     return unread.emplace_back();
@@ -37,25 +34,18 @@ class RulesConnection final : public io::Connection {
   io::Hello hello_;
 };
 
-TEST(RulesSender, ANewUserCostsAFewBytesExceptToAnOlderProxy) {
+TEST(RulesSender, ANewUserCostsAFewBytes) {
   auth::TestRules rules;
   rules.Apply(auth::RootAndAlice());
   for (int i = 0; i < 500; ++i) rules.Apply({auth::AddUser("agent-" + std::to_string(i))});
   RulesSender sender([&rules]() -> const auth::RulesPtr& { return rules.now; });
   std::deque<RulesConnection> proxies;
-  for (std::uint64_t id = 0; id < 4; ++id) {
-    sender.OnOpen(proxies.emplace_back(id, id % 2 == 0 ? kFleetVersion : kFleetVersion - 1));
-  }
-  const auth::RulesPtr before = rules.now;
+  for (std::uint64_t id = 0; id < 4; ++id) sender.OnOpen(proxies.emplace_back(id));
   rules.Apply({auth::AddUser("late")});
   sender.UpdateAll();
   for (const RulesConnection& proxy : proxies) {
     ASSERT_EQ(proxy.unread.size(), 2U);
-    if (proxy.peer().version == kFleetVersion) {
-      EXPECT_LT(proxy.unread.back().size(), 100U);
-    } else {
-      EXPECT_EQ(proxy.unread.back(), auth::EncodeRulesUpdate(before.get(), *rules.now));
-    }
+    EXPECT_LT(proxy.unread.back().size(), 100U);
   }
 }
 
@@ -91,9 +81,9 @@ std::vector<auth::RulesPtr> RandomRulesHistory(Rng& rng) {
 
 // RulesBackend is a backend with one connection to the proxy under test.
 struct RulesBackend {
-  void Reconnect(MinorVersion version) {
+  void Reconnect() {
     if (connection) sender.OnClosed(*connection);
-    sender.OnOpen(connection.emplace(1, version));
+    sender.OnOpen(connection.emplace(1));
   }
 
   std::size_t applied = 0;
@@ -102,8 +92,7 @@ struct RulesBackend {
   std::optional<RulesConnection> connection;
 };
 
-// Backends lag, restart at an earlier entry or with another release, and lose unread frames. An
-// older backend sends what this one sends to an older proxy.
+// Backends lag, restart at an earlier entry, and lose unread frames.
 void RunBackends(std::uint64_t seed) {
   Rng rng(seed);
   const std::vector<auth::RulesPtr> history = RandomRulesHistory(rng);
@@ -115,7 +104,7 @@ void RunBackends(std::uint64_t seed) {
     if (!backend.connection || rng.Chance(0.05)) {
       backend.applied -= std::min<std::size_t>(backend.applied, rng.Below(10));
       backend.rules = history[rng.Chance(0.3) ? 0 : backend.applied];
-      backend.Reconnect(rng.Chance(0.3) ? kFleetVersion - 1 : kFleetVersion);
+      backend.Reconnect();
     }
     RulesConnection& connection = *backend.connection;
     if (rng.Chance(0.4)) {
@@ -125,12 +114,9 @@ void RunBackends(std::uint64_t seed) {
     } else if (!connection.unread.empty()) {
       ASSERT_TRUE(auth::ApplyRulesUpdate(connection.unread.front(), proxy, connection.received));
       connection.unread.pop_front();
-      newest = std::max(newest, connection.received.index);
+      newest = std::max(newest, connection.received.base->index);
       const auth::Rules& expected = *history[newest.value()];
-      ASSERT_EQ(auth::EncodeRulesUpdate(nullptr, *proxy),
-                auth::EncodeRulesUpdate(nullptr, expected));
-      ASSERT_GE(proxy->revoked_at, expected.revoked_at);
-      ASSERT_LE(proxy->revoked_at, expected.revision);
+      ASSERT_EQ(auth::EncodeRulesDelta(nullptr, *proxy), auth::EncodeRulesDelta(nullptr, expected));
     }
   }
   EXPECT_GT(newest, Index(50));

@@ -39,7 +39,6 @@ class FootprintTest : public ::testing::Test {
     }
     store_.Apply(std::move(puts));
     ASSERT_TRUE(store_.store().upkeep().Flush().ok());
-    store_.store().upkeep().ReserveForOldRelease(false);
   }
   void ExpectWithinTheReserve(Command deletes_all) {
     constexpr std::uint64_t kBufferBytes = 3U << 20;  // these do not grow with the keys
@@ -67,8 +66,6 @@ TEST_F(FootprintTest, AGibibyteHoldsAndDeletesTwoAndAHalfMillionSmallKeys) {
   const MemoryPlan plan = PlanMemory({.limit = 1U << 30});
   EXPECT_TRUE(plan.Fits(use.demand())) << use.index << " " << use.key_delete_cost;
   EXPECT_EQ(use.reserved_keys(), use.keys);
-  use.for_old_release = true;
-  EXPECT_FALSE(plan.Fits(use.demand()));
   ExpectWithinTheReserve(DeleteOp{.range = All()});
 }
 

@@ -7,7 +7,7 @@
 namespace coppice::mvcc {
 
 std::uint64_t MemoryUse::reserved_keys() const {
-  if (for_old_release || key_delete_cost == 0) return std::min(keys, kOldDeleteKeysReserved);
+  if (key_delete_cost == 0) return std::min(keys, kOldDeleteKeysReserved);
   // A lease's expiry can be neither refused nor split.
   return std::min(
       keys, std::max(leased_keys, kOldDeleteKeysReserved * old_key_delete_cost / key_delete_cost));
@@ -38,7 +38,7 @@ std::uint64_t RoomForValues(const MemoryPlan& plan, const MemoryUse& use,
 }
 
 std::uint64_t DeletableKeys(const MemoryPlan& plan, const MemoryUse& use) {
-  const std::uint64_t cost = use.delete_cost();
+  const std::uint64_t cost = use.key_delete_cost;
   if (cost == 0) return UINT64_MAX;
   const auto keys_beside = [&](std::uint64_t held) {
     // The margin is granted on top, in case the writes before the alarm have used it all, and so
@@ -61,14 +61,10 @@ bool MayLoad(const MemoryPlan& plan, const MemoryUse& use) {
 }
 
 std::string DescribeVoterShortage(const MemoryPlan& plan, const MemoryUse& use) {
-  MemoryUse upgraded = use;
-  upgraded.for_old_release = false;
-  const bool upgrade_helps = use.for_old_release && plan.Fits(upgraded.demand());
   return fmt::format(
       "out of memory: {} keys and their history need a --memory-limit of {}, and this voter has "
-      "{}. Raise the limit, or delete keys and compact{}",
-      use.keys, FormatMiB(plan.LimitFor(use.demand())), FormatMiB(plan.flags.limit),
-      upgrade_helps ? ". The data fits once the cluster version is 0.15" : "");
+      "{}. Raise the limit, or delete keys and compact",
+      use.keys, FormatMiB(plan.LimitFor(use.demand())), FormatMiB(plan.flags.limit));
 }
 
 std::string DescribeLearnerShortage(const MemoryPlan& plan, const MemoryUse& use) {

@@ -10,8 +10,8 @@
 // (docs/internals/adr/0042-memory-limit.md). Pure.
 namespace coppice::mvcc {
 
-// Releases before 0.15 reserve memory for deleting at most this many keys. Only leased keys make
-// the reserve larger than theirs, so that their stores still fit after an upgrade.
+// The reserve for deletes is limited to this many times MemoryUse::old_key_delete_cost, unless
+// leased keys need more. With a higher limit, stored data might no longer fit after an upgrade.
 constexpr std::uint64_t kOldDeleteKeysReserved = 2'000'000;
 
 // In bytes, with the allocator's rounding.
@@ -22,15 +22,11 @@ struct MemoryUse {
   std::uint64_t leased_keys = 0;  // of those
   // Averages for one key:
   std::uint64_t key_delete_cost = 0;
-  std::uint64_t old_key_delete_cost = 0;  // in releases before 0.15
+  std::uint64_t old_key_delete_cost = 0;  // only limits the reserve
   std::uint64_t tombstone_size = 0;
-  bool for_old_release = false;  // deletes must also fit such a release
 
-  std::uint64_t delete_cost() const {
-    return for_old_release ? old_key_delete_cost : key_delete_cost;
-  }
   std::uint64_t reserved_keys() const;  // that one command can delete while the store fits
-  MemoryDemand demand() const { return {index, reserved_keys() * delete_cost()}; }
+  MemoryDemand demand() const { return {index, reserved_keys() * key_delete_cost}; }
 };
 
 // The most that rows take in an SST file or a write batch, given the encoded size of their records.

@@ -76,7 +76,6 @@ TEST(MemoryUse, ValuesYieldToTheIndexAlsoAtARestart) {
   EXPECT_GT(before, kSmallStoreBytes / 2);
   PutNumbered(store, "small", 3000, 1);
   for (int pass = 0; pass < 2; ++pass) {
-    store.store().upkeep().ReserveForOldRelease(false);
     const MemoryUse use = store.store().Memory();
     EXPECT_LT(use.values, before / 2);
     EXPECT_LE(use.index + use.demand().deletion + use.values, kSmallStoreBytes);

@@ -89,7 +89,7 @@ class StoreImpl final : public Store {
   ValueFigures Values() const override {
     return {state_.Visit().view().value_bytes, state_.recalls().count()};
   }
-  MemoryUse Memory() const override { return state_.AdmittedMemory(); }
+  MemoryUse Memory() const override { return state_.Visit().view().memory; }
   std::string MemoryShortage() const override;
   std::shared_ptr<KvEngine> engine() override {
     const std::shared_ptr<GenerationImpl> newest = state_.Newest();

@@ -59,12 +59,6 @@ void StoreState::PublishAlarms() {
   for (const auto& [type, member] : generation_->state.alarms) alarms_.emplace_back(member, type);
 }
 
-MemoryUse StoreState::AdmittedMemory() const {
-  MemoryUse use = Visit().view().memory;
-  use.for_old_release = for_old_release_;
-  return use;
-}
-
 bool StoreState::AlarmActive(AlarmType type) const {
   const ReaderLock lock(alarms_mutex_);
   return std::any_of(alarms_.begin(), alarms_.end(),

@@ -39,7 +39,6 @@ class StoreState {
   void Publish(Garbage garbage);
   void PublishAlarms();
   void set_out_of_memory(bool value) { out_of_memory_.store(value, std::memory_order_relaxed); }
-  void set_for_old_release(bool value) { for_old_release_ = value; }
   Discarded& discarded() { return discarded_; }
 
   // --- Any thread.
@@ -54,8 +53,6 @@ class StoreState {
   static ViewPtr Keep(const PublishedView& view);  // which is protected now
   ReadState StateOf(const ReadView& view, Effort* effort = nullptr) const;
   bool out_of_memory() const { return out_of_memory_; }  // the next entry does not fit
-  // The newest view's memory, by which writes are admitted (Upkeep::ReserveForOldRelease).
-  MemoryUse AdmittedMemory() const;
   bool AlarmActive(AlarmType type) const;
   std::vector<std::pair<NodeId, AlarmType>> Alarms() const;
 
@@ -75,7 +72,6 @@ class StoreState {
   Discarded discarded_;
   mutable Recalls recalls_;
   std::atomic<bool> out_of_memory_{false};
-  std::atomic<bool> for_old_release_{true};
 
   mutable Mutex alarms_mutex_;
   std::vector<std::pair<NodeId, AlarmType>> alarms_ ABSL_GUARDED_BY(alarms_mutex_);  // the newest

@@ -122,8 +122,4 @@ void Upkeep::TrimEvents(std::size_t bytes_max) {
   state_.current().ring.Trim(bytes_max);
 }
 
-void Upkeep::ReserveForOldRelease(bool reserve) {
-  state_.set_for_old_release(reserve);
-}
-
 }  // namespace coppice::mvcc

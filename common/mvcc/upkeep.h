@@ -44,9 +44,6 @@ class Upkeep {
   bool TrimValues();
   // Shrinks the ring of recent events to `bytes_max`. It grows again with the next writes.
   void TrimEvents(std::size_t bytes_max);
-  // Whether Store::Memory, MemoryShortage and CostOf count a delete as releases before 0.15 do.
-  // They do at first. What this store can apply or cache does not depend on it.
-  void ReserveForOldRelease(bool reserve);
 
  private:
   friend class StoreImpl;

@@ -129,9 +129,7 @@ void IoServices::Drain(Micros grace, std::function<void()> done) {
   const Time until = loop_.now() + grace;
   auto drain_peers = [this, until, done = std::move(done)] {
     requests_.GoAway();
-    if (requests_.connections() == 0) return WaitIdle(until, done);
-    // Releases before 0.12 do not tell when they have stopped sending.
-    loop_.RunAt(loop_.now() + kDrainCheck, [this, until, done] { WaitIdle(until, done); });
+    WaitIdle(until, done);
   };
   if (frontend_.server() == nullptr) return drain_peers();
   frontend_.server()->Drain(grace, std::move(drain_peers));

@@ -222,12 +222,6 @@ void StoreTier::AddGauges() {
       [this] {
         return static_cast<double>(options_.flags.memory.LimitFor(store_->Memory().demand()));
       });
-  add("coppice_rollback_memory_needed_bytes",
-      "The --memory-limit that releases before 0.15 need for this data", [this] {
-        mvcc::MemoryUse use = store_->Memory();
-        use.for_old_release = true;
-        return static_cast<double>(options_.flags.memory.LimitFor(use.demand()));
-      });
   add("coppice_cluster_version", "N of the release 0.N whose features the cluster may use",
       [&board] { return static_cast<double>(board.Latest()->cluster_version); });
   add("coppice_raft_term", "The highest raft term seen",

@@ -75,7 +75,7 @@ struct ReadRoundReply {  // kReadRoundReply
   bool ok = false;
   Index index;
   bool commit_stalled = false;  // the leader has entries that it cannot commit
-  // Entries up to `index` that, as far as the sender knows, no voter has applied; 0 before 0.16.
+  // Entries up to `index` that, as far as the sender knows, no voter has applied.
   std::uint64_t unapplied = 0;
 };
 
@@ -103,7 +103,7 @@ struct NodeState {
   std::uint32_t loop = 0;       // the index of this I/O loop
   std::uint32_t loops = 0;      // how many the node has; 0 before 0.15
   bool slow = false;  // it is unready only because it applies slowly, and still takes writes
-  // From 0.16. Partial copies of the registry have been sent all their changes up to this version.
+  // Partial copies of the registry have been sent all their changes up to this version.
   std::uint64_t registry_sent = 0;
   std::uint64_t proxies = 0;  // that are registered; 0 before 0.16
   bool idle = false;  // until the connection is used, the next status may take kIdleStatusInterval

@@ -34,7 +34,7 @@ TailEntries TwoEntries() {
 TEST(ReplicaWire, BytesOfPartialCopiesAndIdleStatuses) {
   const std::string follow = "\x08\x07\x18\x01\x22\x02p1";
   EXPECT_EQ(EncodeRegistryFollow({7, false, true, "p1"}), follow);
-  EXPECT_EQ(EncodeRegistryFollow({7, false}), "\x08\x07") << "as before 0.16";
+  EXPECT_EQ(EncodeRegistryFollow({7, false}), "\x08\x07");
   RegistryFollow read;
   ASSERT_TRUE(DecodeRegistryFollow(follow, read));
   EXPECT_EQ(EncodeRegistryFollow(read), follow);

@@ -107,7 +107,7 @@ Status Machine::LoadVersion() {
   if (!record.empty() && !replica::DecodeClusterVersion(record, *version)) {
     return MakeStatus(StatusCode::kDataLoss, "the cluster version in the store is malformed");
   }
-  SetVersion(std::move(version));
+  version_ = std::move(version);
   RaiseStorage(VersionFor(*membership_));
   store_.Visit([this](const mvcc::ReadView& view) {
     if (mvcc::LeaseCount(view) > 0) RaiseStorage(kLeasesVersion);
@@ -162,7 +162,7 @@ replica::TermStartsPtr Machine::PlanTerms(std::span<const EntryPtr> entries,
   return terms;
 }
 
-// They have a row of their own, because the next version record may be an older leader's.
+// They have a row of their own, because a version record in an old log may lack them.
 replica::Predecessors Machine::PlanPredecessors(const Entry& entry,
                                                 std::vector<mvcc::MetaWrite>& rows) const {
   replica::Predecessors all = predecessors_;
@@ -171,8 +171,7 @@ replica::Predecessors Machine::PlanPredecessors(const Entry& entry,
   return all;
 }
 
-// Returns null unless the entry is a version record or a delta. The row is always a complete
-// record, which older releases can read.
+// Returns null unless the entry is a version record or a delta. The row is a complete record.
 replica::ClusterVersionPtr Machine::PlanVersion(const Entry& entry,
                                                 std::vector<mvcc::MetaWrite>& rows) const {
   if (!IsRegistryEntry(entry)) return nullptr;
@@ -189,11 +188,6 @@ replica::ClusterVersionPtr Machine::PlanVersion(const Entry& entry,
     return nullptr;
   }
   return std::make_shared<const replica::ClusterVersion>(std::move(version));
-}
-
-void Machine::SetVersion(replica::ClusterVersionPtr version) {
-  version_ = std::move(version);
-  store_.upkeep().ReserveForOldRelease(version_->HasReleaseBefore(kCheapDeletesVersion));
 }
 
 void Machine::RaiseStorage(MinorVersion needed) {
@@ -274,7 +268,7 @@ Status Machine::Install(std::unique_ptr<mvcc::Generation> snapshot) {
 replica::RegistryChangesPtr Machine::Took(Output& out) {
   if (!out.registry.refused.empty()) COPPICE_LOG(kWarn, "registry: {}", out.registry.refused);
   for (const mvcc::MetaWrite& row : out.rows) registry_.Take(row);
-  if (out.version != nullptr) SetVersion(std::move(out.version));
+  if (out.version != nullptr) version_ = std::move(out.version);
   if (out.terms != nullptr) terms_ = std::move(out.terms);
   if (!out.predecessors.empty()) predecessors_ = std::move(out.predecessors);
   if (!out.store.leases.empty()) RaiseStorage(kLeasesVersion);

@@ -107,7 +107,6 @@ class Machine {
                                          std::vector<mvcc::MetaWrite>& rows) const;
   replica::ClusterVersionPtr PlanVersion(const Entry& entry,
                                          std::vector<mvcc::MetaWrite>& rows) const;
-  void SetVersion(replica::ClusterVersionPtr version);
   void RaiseStorage(MinorVersion needed);
 
   mvcc::Store& store_;

@@ -74,27 +74,6 @@ TEST_F(MachineTest, AnEntryThatChangesMoreThanKeysEndsItsBatch) {
   EXPECT_EQ(Machine::BatchSize(std::span(entries).first(1)), 1U);
 }
 
-TEST_F(MachineTest, TheDeleteReserveFollowsTheOldestReleaseAlsoAfterARestart) {
-  const auto reserves_for_old = [this](MinorVersion other, MinorVersion downgrade) {
-    const replica::ClusterVersion record{.term = Term(1),
-                                         .downgrade = downgrade,
-                                         .nodes = {{NodeId(1), kOwnVersion}, {NodeId(2), other}}};
-    EXPECT_TRUE(Apply({Make(RecordKind::kRegistry, replica::EncodeClusterVersion(record))}).ok());
-    machine_.Took(out_);
-    const auto restarted =
-        *mvcc::Store::Open(std::make_unique<mvcc::MemoryEngine>(disk_->Clone()), {});
-    EXPECT_TRUE(Machine(*restarted).Load().ok());
-    EXPECT_EQ(restarted->Memory().for_old_release, store_->Memory().for_old_release);
-    return store_->Memory().for_old_release;
-  };
-  ASSERT_TRUE(machine_.Load().ok());
-  EXPECT_TRUE(store_->Memory().for_old_release);
-  EXPECT_TRUE(reserves_for_old(14, 0));
-  EXPECT_FALSE(reserves_for_old(15, 0));
-  EXPECT_FALSE(reserves_for_old(kUnknownVersion, 0)) << "adding a member must not raise NOSPACE";
-  EXPECT_TRUE(reserves_for_old(15, 14));
-}
-
 TEST_F(MachineTest, TheClusterVersionAndLeasesLeaveTheStoreInFormatOne) {
   replica::ClusterVersion record{.term = Term(1), .nodes = {{NodeId(7), kOwnVersion}}};
   ASSERT_TRUE(Apply({Make(RecordKind::kCommand, mvcc::EncodeCommand(mvcc::LeaseGrantOp{1, 60})),

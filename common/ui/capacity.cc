@@ -300,7 +300,7 @@ class CapacityFinder {
 
   const NodeId leader_id_;
   const std::size_t quorum_;
-  bool has_learners_ = false;  // in service, including those of older releases
+  bool has_learners_ = false;  // in service
   bool has_followers_ = false;
   Tier stores_;  // that report the memory that they need
   Tier voters_;  // that answer

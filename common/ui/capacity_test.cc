@@ -154,7 +154,7 @@ TEST_F(CapacityTest, VotersThatAreBusyWithReadsNeedALearner) {
   Reads("v3", 78);
   EXPECT_EQ(Text(), "Limited by reads at the voters (78% busy): add a learner.");
   Node("l1").load.reset();
-  EXPECT_EQ(Text(), "") << "a learner of an older release may be idle";
+  EXPECT_EQ(Text(), "") << "a learner without a load may be idle";
 }
 
 TEST_F(CapacityTest, ALoneVoterIsFullOnceProxiesQueueBehindItsReserve) {

@@ -34,7 +34,6 @@ constexpr std::array<std::string_view, 5> kRequestKinds = {"linearizable", "boun
 struct Figures {
   NodeId id;
   std::string version;
-  // Empty for a proxy of an older release, of which a voter reports only the ID and the version.
   std::optional<replica::NodeState> state;
   NodeId parent;  // a learner's upstream
 
@@ -88,9 +87,7 @@ struct Figures {
   using Buckets = std::array<std::uint64_t, metrics::Histogram::kBuckets>;
   std::array<Buckets, kRequestKinds.size()> latency{};
   std::vector<LoopFigures> loops;
-  // Of its own clients. Null for a process of an older release.
-  std::optional<coppice::load::Usage> usage;
-  // A release before 0.14 neither sends nor relays these two.
+  std::optional<coppice::load::Usage> usage;  // of its own clients
   std::optional<NodeLoad> load;
   std::string unready;  // why /readyz fails, if it does
 

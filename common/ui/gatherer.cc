@@ -34,7 +34,7 @@ std::optional<links::Link::Options> PeerLinkOptions(const replica::Registration&
 }
 
 bool Gatherer::Peer::Answers() const {
-  return link != nullptr && link->connection() != nullptr && HasFigures(*link->connection());
+  return link != nullptr && link->connection() != nullptr;
 }
 
 Gatherer::Gatherer(io::Loop& loop, io::Transport& transport, Sampler& sampler,
@@ -84,7 +84,7 @@ void Gatherer::BeginRound() {
   AskAll(/*relays_only=*/false);
 }
 
-// Not if all voters are down, or of an older release.
+// Not if all voters are down.
 bool Gatherer::CanHearProxies() const {
   const Roster& roster = report_.roster();
   return std::any_of(roster.nodes.begin(), roster.nodes.end(), [&](const auto& node) {
@@ -178,7 +178,7 @@ void Gatherer::OnUp(links::Link& link, io::Connection& connection) {
   Peer& peer = peers_.at(id);
   peer.down_since = kNever;
   peer.warned = false;
-  if (HasFigures(connection)) Ask(peer);
+  Ask(peer);
 }
 
 void Gatherer::OnFrame(links::Link& link, const io::Frame& frame) {
@@ -189,11 +189,6 @@ void Gatherer::OnFrame(links::Link& link, const io::Frame& frame) {
   if (frame.type == io::kFiguresFrame) {
     Sample sample;
     if (DecodeSample(frame.payload, sample) && sample.own.id == id) OnSample(std::move(sample));
-  } else if (frame.type == io::FrameType::kNodeState && !HasFigures(connection)) {
-    replica::NodeState state;
-    if (!replica::DecodeNodeState(frame.payload, state)) return;
-    report_.OnOlderNode(loop_.now(), id, connection.peer().version, state);
-    StopAwaiting(id);
   }
 }
 

@@ -63,7 +63,7 @@ class Gatherer final : private links::Link::Observer {
     Time down_since = kNever;
     bool warned = false;  // since then
 
-    bool Answers() const;  // it is connected, and not of an older release
+    bool Answers() const;  // it is connected
   };
 
   void OnUp(links::Link& link, io::Connection& connection) override;

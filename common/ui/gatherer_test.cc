@@ -48,7 +48,7 @@ struct FakeLearner final : io::ConnectionHandler {
 
 class GathererTest : public testing::Test {
  protected:
-  GathererTest() : transport(Join(1, io::kFeatureFigures)) {
+  GathererTest() : transport(Join(1)) {
     sampler.AddLoop(loop, [](Sample& sample, bool) { sample.own.state.emplace(); });
     roster.self = NodeId(1);
     roster.nodes.emplace_back().id = NodeId(1);
@@ -60,17 +60,16 @@ class GathererTest : public testing::Test {
     network.DeliverAll();
   }
 
-  std::unique_ptr<io::Transport> Join(std::uint64_t id, std::uint32_t features) {
+  std::unique_ptr<io::Transport> Join(std::uint64_t id) {
     io::TransportOptions options;
     options.hello.node_id = id;
-    options.hello.features = features;
     return network.Join(options);
   }
-  FakeLearner& AddLearner(std::uint32_t features = io::kFeatureFigures) {
+  FakeLearner& AddLearner() {
     FakeLearner& learner = learners.emplace_back();
     const auto port = static_cast<std::uint16_t>(learners.size() + 1);
     learner.id = NodeId(port);
-    learner.transport = Join(port, features);
+    learner.transport = Join(port);
     network.Listen(*learner.transport, "far", port,
                    [&learner](const io::Hello&) { return &learner; });
     replica::Registration& node = roster.nodes.emplace_back();
@@ -149,13 +148,6 @@ TEST_F(GathererTest, APauseInPollingDoesNotMakeNodesSilent) {
   Poll();
   Pass(5 * kSecond);
   EXPECT_THAT(Poll(), testing::ContainsRegex(R"("contact":"ok".*"contact":"ok")"));
-}
-
-TEST_F(GathererTest, AnOlderNodeIsNeverAsked) {
-  const FakeLearner& learner = AddLearner(/*features=*/0);
-  EXPECT_THAT(Poll(), HasSubstr(R"("contact":"older")"));
-  Poll();
-  EXPECT_EQ(learner.asked, 0);
 }
 
 TEST_F(GathererTest, AnotherNodeAtThePeerUrlIsNotTakenForIt) {

@@ -52,7 +52,6 @@ struct NodeLoad {
   std::uint64_t syncs = 0;
   std::uint64_t reads = 0;
   std::uint64_t queued_reads = 0;
-  // Release 0.14 neither sends nor relays the rest, which is then 0.
   std::uint64_t loops = 0;  // the number of I/O loops
   // Percentages again.
   std::uint64_t engine = 0;

@@ -9,7 +9,7 @@
 
 namespace coppice::ui {
 
-enum class Contact : std::uint8_t { kOk, kOlder, kConnecting, kSkipped, kSilent, kUnreachable };
+enum class Contact : std::uint8_t { kOk, kConnecting, kSkipped, kSilent, kUnreachable };
 
 // NodeView is what a poll has found out about one node: the input of FindProblems and FindCapacity.
 struct NodeView {
@@ -17,7 +17,7 @@ struct NodeView {
   std::string name;  // printable
   NodeRole role = NodeRole::kVoter;
   Contact contact = Contact::kOk;
-  const Figures* figures = nullptr;  // borrowed; null unless they are recent and have a state
+  const Figures* figures = nullptr;  // borrowed; null unless they are recent
 
   bool voter() const { return role == NodeRole::kVoter; }
   bool down() const { return contact == Contact::kSilent || contact == Contact::kUnreachable; }

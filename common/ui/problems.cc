@@ -249,16 +249,10 @@ class ProblemFinder {
   }
 
   void FindUnmeasured() {
-    auto names = Names([](const NodeView& node) {
-      return node.contact == Contact::kOlder || node.contact == Contact::kSkipped;
-    });
-    if (!names.empty())
-      Add({"quiet", "Totals are incomplete", "No figures from " + Listed(names) + "."});
-    names = Names(
-        [](const NodeView& node) { return node.contact == Contact::kOk && !node.figures->load; });
+    const auto names =
+        Names([](const NodeView& node) { return node.contact == Contact::kSkipped; });
     if (names.empty()) return;
-    Add({"quiet", "Utilization is incomplete",
-         "It leaves out " + Listed(names) + " until all nodes run release 0.14."});
+    Add({"quiet", "Totals are incomplete", "No figures from " + Listed(names) + "."});
   }
 
   const NodeViews nodes_;
@@ -281,7 +275,6 @@ NodeHealth HealthOf(const NodeView& node) {
     if (!state.ready) return {"not ready", "warning"};
     if (state.staleness > kStaleAfter) return {"stale", "warning"};
   }
-  if (node.contact == Contact::kOlder) return {"older release", "quiet"};
   return {"ready", "ok"};
 }
 

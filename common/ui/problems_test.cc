@@ -109,10 +109,5 @@ TEST_F(ProblemsTest, ANodeIsLostUnlessAVoterGotItsLastStopNotice) {
   EXPECT_THAT(Lines(), IsEmpty());
 }
 
-TEST_F(ProblemsTest, AnOlderReleaseIsNoWarning) {
-  Node("l1").load.reset();
-  EXPECT_EQ(FindProblems(views()).at(0).level, "quiet");
-}
-
 }  // namespace
 }  // namespace coppice::ui

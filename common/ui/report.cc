@@ -19,8 +19,7 @@ namespace coppice::ui {
 namespace {
 
 // By Contact.
-constexpr std::array kContactNames = {"ok",      "older",  "connecting",
-                                      "skipped", "silent", "unreachable"};
+constexpr std::array kContactNames = {"ok", "connecting", "skipped", "silent", "unreachable"};
 
 // Names are arbitrary bytes, which need not be UTF-8.
 std::string JsonString(const std::string& text) {
@@ -35,12 +34,6 @@ std::string JsonId(NodeId id) {
 int RankOf(NodeRole role) {
   if (role == NodeRole::kVoter) return 0;
   return role == NodeRole::kProxy ? 1 : 2;
-}
-
-// Grows with the fields that the releases on the load's way have kept.
-int DetailOf(const std::optional<NodeLoad>& load) {
-  if (!load) return 0;
-  return load->loops == 0 ? 1 : 2;
 }
 
 void AppendState(const replica::NodeState& state, std::string& out) {
@@ -171,7 +164,7 @@ Index Report::NewestApplied(Time now) const {
   for (const replica::Registration& node : roster_.nodes) {
     if (node.role != NodeRole::kVoter) break;
     const News& news = news_.at(node.id);
-    if (!news.figures || !news.figures->state || now - news.heard_at >= kFreshFor) continue;
+    if (!news.figures || now - news.heard_at >= kFreshFor) continue;
     newest = std::max(newest, news.figures->state->applied);
   }
   return newest;
@@ -202,39 +195,17 @@ void Report::OnAsked(Time now, NodeId id, Micros round_trip) {
 
 void Report::OnFigures(Time now, Figures figures) {
   News* const news = Find(figures.id);
-  if (news == nullptr) return;
+  if (news == nullptr || !figures.state) return;
   // Two voters relay each proxy's figures, and repeat them until the proxy answers again.
-  const bool repeated = figures.state && news->figures &&
-                        news->figures->started_us == figures.started_us &&
-                        news->figures->clock_us >= figures.clock_us;
-  // One of the two may be of a release that drops the load, or a part of it.
-  if (news->figures && DetailOf(figures.load) < DetailOf(news->figures->load) &&
-      now - news->load_at < kFreshFor) {
-    figures.load = news->figures->load;
-  } else if (figures.load) {
-    news->load_at = now;
-  }
-  if (repeated) {
-    if (figures.load) news->figures->load = figures.load;
+  if (news->figures && news->figures->started_us == figures.started_us &&
+      news->figures->clock_us >= figures.clock_us) {
     return;
   }
-  const Time load_at = news->load_at;
   const Index newest = news->asked ? NewestWhenSampled(now, *news->asked) : news->newest;
   *news = {};
-  news->load_at = load_at;
   news->newest = newest;
   news->heard_at = now;
-  news->older = !figures.state;
   news->figures = std::move(figures);
-}
-
-void Report::OnOlderNode(Time now, NodeId id, MinorVersion version,
-                         const replica::NodeState& state) {
-  Figures figures;
-  figures.id = id;
-  figures.version = VersionName(version);
-  OnFigures(now, std::move(figures));
-  if (News* const news = Find(id)) news->figures->state = state;
 }
 
 void Report::OnConnecting(Time now, NodeId id) {
@@ -269,14 +240,14 @@ Contact Report::ContactOf(Time now, const News& news) {
   if (!news.error.empty()) return Contact::kUnreachable;
   if (now - news.heard_at >= kFreshFor) return news.skipped ? Contact::kSkipped : Contact::kSilent;
   if (!news.figures) return news.skipped ? Contact::kSkipped : Contact::kConnecting;
-  return news.older ? Contact::kOlder : Contact::kOk;
+  return Contact::kOk;
 }
 
 std::vector<NodeView> Report::Views(Time now) const {
   std::vector<NodeView> views;
   for (const replica::Registration& node : roster_.nodes) {
     const News& news = news_.at(node.id);
-    const bool fresh = news.figures && news.figures->state && now - news.heard_at < kFreshFor;
+    const bool fresh = news.figures && now - news.heard_at < kFreshFor;
     views.push_back(
         {node.id, node.name.empty() ? fmt::format("{:x}", node.id.value()) : Printable(node.name),
          node.role, ContactOf(now, news), fresh ? &*news.figures : nullptr});
@@ -288,7 +259,7 @@ void Report::AppendNode(Time now, const NodeView& view, const replica::Registrat
                         std::string& out) const {
   const News& news = news_.at(node.id);
   const bool fresh = view.figures != nullptr;
-  const NodeId parent = fresh && !news.older ? news.figures->parent : node.parent;
+  const NodeId parent = fresh ? news.figures->parent : node.parent;
   out += fmt::format(
       R"({{"id":{},"name":{},"role":"{}","zone":{},"url":{},"parent":{},"contact":"{}")",
       JsonId(node.id), JsonString(node.name), NameOf(node.role), JsonString(node.zone),
@@ -307,7 +278,7 @@ void Report::AppendNode(Time now, const NodeView& view, const replica::Registrat
     out += fmt::format(R"(,"lag":{})", LagOf(now, node.id, news));
   }
   if (fresh) AppendState(*news.figures->state, out);
-  if (fresh && !news.older) AppendFigures(*news.figures, out);
+  if (fresh) AppendFigures(*news.figures, out);
   out += '}';
 }
 

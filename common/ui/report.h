@@ -48,8 +48,6 @@ class Report {
   // `round_trip` is that of the network to the node; 0: unknown.
   void OnAsked(Time now, NodeId id, Micros round_trip);
   void OnFigures(Time now, Figures figures);
-  // A node of an older release has sent its status, which is all that it can tell.
-  void OnOlderNode(Time now, NodeId id, MinorVersion version, const replica::NodeState& state);
   void OnConnecting(Time now, NodeId id);
   void OnUnreachable(NodeId id, std::string reason);
   void OnSkipped(NodeId id);  // there is no way to ask it
@@ -74,8 +72,6 @@ class Report {
     Index newest;                   // NewestApplied when `figures` were sampled, or less
     Time heard_at = 0;              // or when the wait for it began
     std::optional<Figures> figures;
-    Time load_at = 0;    // when `figures` last came with a load
-    bool older = false;  // `figures` has a version, and at most a state
     bool skipped = false;
     std::string error;
   };

@@ -44,34 +44,6 @@ TEST(Report, RepeatedFiguresDoNotKeepANodeAlive) {
   EXPECT_THAT(json, Not(HasSubstr("figures")));
 }
 
-TEST(Report, AnOlderRelayDoesNotEraseARecentLoad) {
-  Report report;
-  report.SetRoster(kSecond, RosterOfLearners(1));
-  Figures figures = FiguresAt(1, 50);
-  figures.load.emplace();
-  report.OnFigures(kSecond, figures);
-  report.OnFigures(2 * kSecond, FiguresAt(1, 51));
-  EXPECT_TRUE(report.Views(2 * kSecond)[0].figures->load);
-  report.OnFigures(4 * kSecond, FiguresAt(1, 52));
-  EXPECT_FALSE(report.Views(4 * kSecond)[0].figures->load);
-}
-
-TEST(Report, ARelayOfRelease14DoesNotEraseARecentCpuWait) {
-  Report report;
-  report.SetRoster(kSecond, RosterOfLearners(1));
-  const auto wait_after = [&report](Time now, std::uint64_t clock_us, const NodeLoad& load) {
-    Figures figures = FiguresAt(1, clock_us);
-    figures.load = load;
-    report.OnFigures(now, figures);
-    return report.Views(now)[0].figures->load->cpu_wait;
-  };
-  EXPECT_EQ(wait_after(kSecond, 50, {.mean = 90}), 0U);
-  EXPECT_EQ(wait_after(kSecond, 50, {.mean = 90, .loops = 1, .cpu_wait = 40}), 40U);
-  EXPECT_EQ(wait_after(kSecond, 50, {.mean = 90}), 40U);
-  EXPECT_EQ(wait_after(2 * kSecond, 51, {.mean = 90}), 40U);
-  EXPECT_EQ(wait_after(4 * kSecond, 52, {.mean = 90}), 0U);
-}
-
 TEST(Report, ARestartedNodeMayHaveAnEarlierClock) {
   Report report;
   report.SetRoster(kSecond, RosterOfLearners(1));

@@ -3,8 +3,6 @@
 #include <algorithm>
 #include <utility>
 
-#include "common/base/version.h"
-
 namespace coppice::ui {
 namespace {
 
@@ -63,12 +61,7 @@ void Responder::AddProxies(Sample& sample) {
   requests_.ForEachConnection([&](io::Connection& connection) {
     const io::Hello& peer = connection.peer();
     if (peer.role != NodeRole::kProxy) return;
-    if (!HasFigures(connection)) {
-      Figures older;
-      older.id = NodeId(peer.node_id);
-      older.version = VersionName(peer.version);
-      AddOnce(older, sample);
-    } else if (ask && answers_.contains(NodeId(peer.node_id))) {
+    if (ask && answers_.contains(NodeId(peer.node_id))) {
       RequestFigures(connection, {});
     } else if (ask && newcomers > 0) {
       --newcomers;

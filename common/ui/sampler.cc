@@ -170,8 +170,4 @@ void RequestFigures(io::Connection& connection, FiguresRequest request) {
   SendFrame(connection, io::kFiguresRequestFrame, EncodeFiguresRequest(request));
 }
 
-bool HasFigures(const io::Connection& connection) {
-  return (connection.peer().features & io::kFeatureFigures) != 0;
-}
-
 }  // namespace coppice::ui

@@ -83,7 +83,5 @@ std::uint64_t CountOf(const metrics::Histogram& histogram);
 void SendSample(io::Connection& connection, const Sample& sample);
 // Sends frame kFiguresRequest on the same condition.
 void RequestFigures(io::Connection& connection, FiguresRequest request);
-// Whether the peer understands these frames.
-bool HasFigures(const io::Connection& connection);
 
 }  // namespace coppice::ui

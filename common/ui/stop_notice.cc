@@ -30,8 +30,7 @@ StopNotice::~StopNotice() {
   if (timer_ != 0) loop_.Cancel(timer_);
 }
 
-void StopNotice::OnUp(links::Link& link, io::Connection& connection) {
-  if (!HasFigures(connection)) return Settle(link);
+void StopNotice::OnUp(links::Link& /*link*/, io::Connection& connection) {
   RequestFigures(connection, {.stopping = true});
 }
 

@@ -223,7 +223,7 @@ class Cluster:
         deadline = time.monotonic() + timeout_s
         for words, text in ((["user", "add", "root", "--interactive=false"], self.root_password()),
                             (["auth", "enable"], "")):
-            # A new cluster refuses these until it has agreed on its version.
+            # These can fail during an election.
             while (error := self._run_as_root(words, text)) and "user name already exists" not in error:
                 if time.monotonic() > deadline:
                     raise ClusterError(f"coppicectl {' '.join(words)}: {error}")

@@ -178,10 +178,9 @@ groups:
         annotations:
           summary: Proxy {{ $labels.instance }} queues more than 5% of its reads for lack of capacity.
           description: Add learners.
-      # Learners before 0.15 have only coppice_busy_ratio, which writes or one connection can raise.
       - alert: CoppiceLearnersBusy
         expr: |
-          avg by (job) ((avg_over_time(coppice_read_busy_ratio[5m]) or avg_over_time(coppice_busy_ratio[5m]))
+          avg by (job) (avg_over_time(coppice_read_busy_ratio[5m])
             and on (job, instance) coppice_build_info{role="learner"}) > 0.8
         for: 10m
         labels: {severity: warning}

@@ -387,13 +387,13 @@ tests:
     interval: 1m
     input_series:
       - {series: 'coppice_build_info{job="coppice", instance="a", role="learner"}', values: '1x40'}
-      - {series: 'coppice_busy_ratio{job="coppice", instance="a"}', values: '1x40'}
+      - {series: 'coppice_read_busy_ratio{job="coppice", instance="a"}', values: '1x40'}
       - {series: 'coppice_build_info{job="coppice", instance="b", role="learner"}', values: '1x40'}
-      - {series: 'coppice_busy_ratio{job="coppice", instance="b"}', values: '0.1x20 0.9x20'}
+      - {series: 'coppice_read_busy_ratio{job="coppice", instance="b"}', values: '0.1x20 0.9x20'}
       - {series: 'coppice_build_info{job="coppice", instance="c", role="voter"}', values: '1x40'}
-      - {series: 'coppice_busy_ratio{job="coppice", instance="c"}', values: '0x40'}
+      - {series: 'coppice_read_busy_ratio{job="coppice", instance="c"}', values: '0x40'}
       - {series: 'coppice_build_info{job="coppice", instance="d", role="proxy"}', values: '1x40'}
-      - {series: 'coppice_busy_ratio{job="coppice", instance="d"}', values: '0x40'}
+      - {series: 'coppice_read_busy_ratio{job="coppice", instance="d"}', values: '0x40'}
     alert_rule_test:
       - {alertname: CoppiceLearnersBusy, eval_time: 20m}
       - alertname: CoppiceLearnersBusy

@@ -98,13 +98,6 @@ TEST_F(ManyProxiesTest, MemberListDoesNotDependOnAHungSource) {
   EXPECT_EQ(ListedUrls(), kProxies);
 }
 
-TEST_F(ManyProxiesTest, OlderBackendsSendAllRecords) {
-  for (TimedNode& node : nodes) node.host.hello.version = kFleetVersion - 1;
-  Start();
-  EXPECT_EQ(proxy->pool().registry().proxies(), std::size_t{kProxies});
-  EXPECT_EQ(ListedUrls(), kProxies);
-}
-
 TEST_F(ManyProxiesTest, WatchesStayWhereTheyAreWhileTheListIsFetched) {
   Start();
   NotedEvents events;
@@ -121,12 +114,6 @@ TEST_F(ManyProxiesTest, WatchesStayWhereTheyAreWhileTheListIsFetched) {
 TEST_F(ManyProxiesTest, AnIdleConnectionGetsAStatusEveryTwoSeconds) {
   Start();
   EXPECT_EQ(StatusesIn(10 * kSecond), 5U);
-}
-
-TEST_F(ManyProxiesTest, AnOlderProxyGetsOneTwiceASecond) {
-  network.proxy_hello().version = kFleetVersion - 1;
-  Start();
-  EXPECT_EQ(StatusesIn(10 * kSecond), 20U);
 }
 
 TEST_F(ManyProxiesTest, AnUnansweredRequestBringsOneEveryTick) {

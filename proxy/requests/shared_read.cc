@@ -57,7 +57,8 @@ std::vector<GroupId> SharedReadCheck::DetachUnauthorized(Time now, Coalescer& co
 
 bool SharedReadCheck::HasNewestRules(const io::Connection* backend) const {
   const auto sent = backend == nullptr ? sent_rules_.end() : sent_rules_.find(backend->id());
-  return (sent == sent_rules_.end() ? Index() : sent->second.index) >= rules_->index;
+  const bool any = sent != sent_rules_.end() && sent->second.base != nullptr;
+  return (any ? sent->second.base->index : Index()) >= rules_->index;
 }
 
 Status SharedReadCheck::Recheck(const api::Request& request, bool reads_keys) {

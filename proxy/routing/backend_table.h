@@ -96,7 +96,7 @@ struct Backend {
   Micros staleness() const { return state.staleness < 0 ? -1 : state.staleness + quiet_for; }
   bool fresh() const { return state.staleness >= 0 && staleness() <= kFreshFor; }
 
-  // The measure of load is the utilization that it reports, which is 0 before release 0.10.
+  // The measure of load is the utilization that it reports.
   // Voters keep the same reserves as in their grants.
   std::uint32_t busy_percent() const { return !voter() ? 90 : leads() ? 50 : 80; }
   bool busy() const { return state.busy >= busy_percent(); }

@@ -71,7 +71,6 @@ class TimedNode final : public api::Node {
     registry_.Changed(std::make_shared<const replica::RegistryChanges>(registry.Contents()));
     registry_.SendChanges();
     registry_.Describe(state);
-    if (host.hello.version < kFleetVersion) state.registry_sent = state.proxies = 0;
   }
   // From now on it is stopped for `stop` at the start of every `period`.
   void Stutter(Micros stop, Micros period) {

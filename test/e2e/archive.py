@@ -21,7 +21,7 @@ from harness import eventually
 from support import archiving, conda, namespaces, s3, space
 from support.archiving import Archive, contents, in_mock, now, repeating, running
 from support.auth_client import expect, password_of, prefix
-from support.ctl_tool import Tool, await_cluster_version
+from support.ctl_tool import Tool
 from support.docs_pages import Page
 
 MIB = 1 << 20
@@ -122,7 +122,6 @@ def follow_the_manual(archive):
 
     with running() as cluster:
         manual, counter = Manual(cluster, archive), itertools.count()
-        await_cluster_version(Tool(cluster.node("v1").client))
         root = cluster.enable()
         root.add_user("deploy", "READWRITE", b"/app/", b"/load/")
         lasting, expiring = root.lease(), root.lease(b"/expiring", ttl_s=2)

@@ -119,14 +119,10 @@ def an_old_etcd_leaves_out_the_section_that_attaches(out):
     assert not saved(out)["rows"]
 
 
-def earlier_scripts_forward_and_leave_the_manual_alone(out):
+def a_quick_run_leaves_the_manual_alone(out):
     before = [(ROOT / name).read_text() for name in GENERATED]
-    assert "## idle-memory" in run("memory_return.py", "--quick", TMPDIR=str(out)).stdout
+    assert "## idle-memory" in run("benchmarks.py", "--only=idle-memory", "--quick", TMPDIR=str(out)).stdout
     assert before == [(ROOT / name).read_text() for name in GENERATED]
-    for script in LOADGEN.glob("*.py"):
-        if "replaced.forward" in script.read_text():
-            done = subprocess.run([script, "--help"], capture_output=True, text=True, check=False)
-            assert "usage: benchmarks.py" in done.stdout, done.stderr
     assert "short" in run("scale-out.sh", "--help").stdout
 
 
@@ -148,7 +144,7 @@ def main():
                  a_stopped_run_resumes_with_the_rows_that_it_lacks, updated_rows_name_their_own_commit,
                  the_manual_is_what_the_saved_run_gives, the_fleet_is_measured_without_touching_other_sections,
                  a_failed_setup_is_recorded_and_the_run_goes_on,
-                 an_old_etcd_leaves_out_the_section_that_attaches, earlier_scripts_forward_and_leave_the_manual_alone,
+                 an_old_etcd_leaves_out_the_section_that_attaches, a_quick_run_leaves_the_manual_alone,
                  every_part_of_the_scale_out_benchmark_runs):
         name = case.__name__.replace("_", " ")
         if not shutil.which("go"):

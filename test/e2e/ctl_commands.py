@@ -12,7 +12,8 @@ import threading
 
 import harness
 from support import network, passwords
-from support.ctl_tool import Tool, await_cluster_version, raise_alarm
+from support.ctl_tool import Tool, raise_alarm
+from support.releases import PREVIOUS
 
 
 def revision_filters_and_streams(ctl, _cluster):
@@ -82,10 +83,9 @@ def health_counts_every_endpoint_and_alarms(ctl, _cluster):
 
 
 def downgrade(ctl, _cluster):
-    await_cluster_version(ctl)
     ctl.fails("downgrade enable 0.1", 1, "invalid downgrade target version")
-    assert ctl.ok("downgrade enable 0.2").startswith("Downgrade enable success")
-    harness.eventually(lambda: ctl.ok("endpoint status").endswith(", 0.2.0, true\n"))
+    assert ctl.ok(f"downgrade enable {PREVIOUS}").startswith("Downgrade enable success")
+    harness.eventually(lambda: ctl.ok("endpoint status").endswith(f", {PREVIOUS}.0, true\n"))
     assert ctl.ok("downgrade cancel").startswith("Downgrade cancel success")
     harness.eventually(lambda: ctl.ok("endpoint status").endswith(", , false\n"))
 

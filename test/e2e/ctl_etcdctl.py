@@ -20,7 +20,7 @@ from cluster import gateway
 from cluster.ctl import environment
 from ctl_etcdctl_cases import Await, Until
 from support import network
-from support.ctl_tool import Tool, await_cluster_version, raise_alarm
+from support.ctl_tool import Tool, raise_alarm
 
 # What differs between two runs of one program.
 MASKS = [
@@ -260,7 +260,6 @@ def main():
     extra = {"voter": ["--election-timeout=5000"]}
     with tempfile.TemporaryDirectory() as folder, harness.coppice(2, extra=extra) as cluster:
         comparison = Comparison(etcdctl, cluster, folder)
-        await_cluster_version(comparison.ctl)
         for method in (comparison.reads, comparison.alarms, comparison.own_text):
             case(method.__name__, method)
         for name, steps in (*cases.CHANGES.items(), ("auth", cases.AUTH)):

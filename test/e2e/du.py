@@ -126,9 +126,9 @@ def needs_no_leader(cluster):
 
 
 def advises_an_upgrade():
-    """etcd answers Unimplemented, as Coppice 0.7 does."""
+    """etcd answers Unimplemented."""
     with harness.etcd() as etcd:
-        Tool(etcd["client"]).fails("du", 1, "needs Coppice 0.8")
+        Tool(etcd["client"]).fails("du", 1, "needs Coppice")
 
 
 def main():

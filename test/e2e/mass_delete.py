@@ -10,7 +10,7 @@ import grpc
 
 import harness
 from cluster.gateway import b64
-from support import releases, space, stubs
+from support import space, stubs
 from support.operations import hashes
 from support.space import MIB, PATIENCE_S, wait
 
@@ -89,21 +89,5 @@ def a_lease_expires_on_a_nearly_full_disk():
         assert_peaks(cluster, ["v1"])
 
 
-def a_downgrade_restores_the_larger_reserve():
-    with harness.coppice(1, 0, 0, {"voter": [space.SMALL]}) as cluster:
-        wait(lambda: cluster.scrape("v1").sum("coppice_cluster_version") >= 15)
-        space.grow_index(cluster, "v1", 20)
-        assert cluster.scrape("v1").sum("coppice_rollback_memory_needed_bytes") > 128 * MIB
-        space.restart(cluster, "v1", space.SMALL)
-        space.assert_recovers(cluster, ["v1"])
-        assert "out of memory" not in cluster.log_text("v1")
-        releases.ctl(cluster, "v1", "downgrade", "enable", "0.14", program=harness.COPPICECTL)
-        wait(lambda: space.alarms(cluster, "v1"))
-        wait(lambda: "fits once the cluster version is 0.15" in cluster.log_text("v1"))
-        releases.ctl(cluster, "v1", "downgrade", "cancel", program=harness.COPPICECTL)
-        wait(lambda: not space.alarms(cluster, "v1"))
-
-
 if __name__ == "__main__":
-    harness.finish(space.run([a_range_is_deleted_under_watchers, a_lease_expires_on_a_nearly_full_disk,
-                              a_downgrade_restores_the_larger_reserve]))
+    harness.finish(space.run([a_range_is_deleted_under_watchers, a_lease_expires_on_a_nearly_full_disk]))

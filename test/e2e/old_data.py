@@ -1,5 +1,8 @@
 #!/usr/bin/env python3
-"""Data written by each release opens whole. test/upgrade/make_fixture.py wrote the fixtures."""
+"""A stopped cluster of each release starts with all its data, and raises its cluster version.
+
+test/upgrade/make_fixture.py wrote the fixtures.
+"""
 
 import json
 import os
@@ -11,7 +14,8 @@ from unittest import mock
 from harness import BIN_DIR, Cluster, Results, coppice, eventually, skip_suite
 from support import attached
 from support.network import namespaces
-from support.releases import FIXTURES, NO_READ_LEASES, ctl, history, identity, read_lease_list, stamps, try_ctl
+from support.releases import (CURRENT, FIXTURES, NO_READ_LEASES, PREVIOUS, ctl, history, identity, overview,
+                              read_lease_list, stamps, try_ctl, wait_for_version)
 
 
 def check_cluster(cluster, expected):
@@ -32,6 +36,17 @@ def check_cluster(cluster, expected):
         assert "kvs" not in ctl(cluster, "l1", "get", "leased")
     ctl(cluster, "v1", "put", "kept", "3")
     assert ctl(cluster, "l1", "get", "kept")["kvs"][0]["version"] == 3
+    check_versions(cluster)
+
+
+def check_versions(cluster):
+    """The learners and proxies of the stored registry either return with this release or expire."""
+    names = cluster.config["names"]
+    started = sorted((name, CURRENT) for name in names)
+    eventually(lambda: started == sorted((node["name"], node["version"])
+                                         for node in overview(cluster, "v1")["nodes"] if node["name"]), 60)
+    has_unstarted_member = len(overview(cluster, "v1")["nodes"]) > len(names)
+    wait_for_version(cluster, names, PREVIOUS if has_unstarted_member else CURRENT)
 
 
 def check_rights(cluster):

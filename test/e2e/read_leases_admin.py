@@ -125,10 +125,10 @@ def needs_root(cluster):
 
 
 def advises_an_upgrade():
-    """etcd answers these calls with Unimplemented, as Coppice 0.3 does."""
+    """etcd answers these calls with Unimplemented."""
     with harness.etcd() as etcd:
         for line in COMMANDS:
-            Tool(etcd["client"]).fails("read-lease " + line, 1, "upgrade every node to Coppice 0.4")
+            Tool(etcd["client"]).fails("read-lease " + line, 1, "they need Coppice")
     Tool(etcd["client"]).fails("read-lease list --dial-timeout=1s", 2, "cannot connect")
 
 

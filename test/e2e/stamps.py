@@ -11,7 +11,7 @@ from typing import Any
 import harness
 from support import auth_cluster, listeners
 from support.auth_client import expect, password_of
-from support.ctl_tool import Tool, await_cluster_version
+from support.ctl_tool import Tool
 from support.docs_pages import Page
 
 INVALID, DENIED, OUT_OF_RANGE = 3, 7, 11
@@ -136,7 +136,6 @@ def forgets_what_is_compacted(cluster: auth_cluster.Coppice) -> None:
 
 
 def shows_authors_only_to_root(cluster: auth_cluster.Coppice) -> None:
-    await_cluster_version(tool_at(cluster))
     root = cluster.enable()
     root.add_user("zoë", "READWRITE", b"/app/")
     own, secret = cluster.login("p1", "zoë").put(b"/app/a"), root.put(b"/secret")

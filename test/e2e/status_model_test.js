@@ -36,7 +36,7 @@ async () => {
   expect('busiest loop', column(view, 'busy'), [0.25, 0.25, 0.25]);
   view = update(node('l', 'learner', 4, {started: 2}), proxy, node('v', 'voter', 11, {direct: 200, alarms: 2}));
   expect('a restart, and a repeated sample', column(view, 'reads'), [null, 300, 100]);
-  expect('no read leases in the report of an older release', view.readLeases, null);
+  expect('no read leases without their figures', view.readLeases, null);
 
   const leasing = (id, seconds, {list = 1, prefixes = 2, held = 0, local = 0, fallback = 0, leased = local}) => {
     const made = node(id, 'learner', seconds);
@@ -61,7 +61,7 @@ async () => {
   expect('the newest list is empty', view.readLeases, null);
   view = update(node('a', 'learner', 5), {id: 'b', name: 'b', role: 'learner', contact: 'silent'});
   expect('fields and figures vanish', [view.totals.leased.rate, column(view, 'leases')], [0, [0, null]]);
-  expect('no etcd in the report of an older release', view.source, null);
+  expect('no etcd without its figures', view.source, null);
 
   const attached = (id, mode, {connected = 0, lagUs = 0, ...state} = {}) => {
     const made = node(id, 'voter', 1, state);

@@ -235,9 +235,9 @@ def outlives_its_server_and_token(cluster):
 
 
 def advises_an_upgrade():
-    """etcd answers Unimplemented, as Coppice 0.7 does."""
+    """etcd answers Unimplemented."""
     with harness.etcd() as etcd:
-        Tool(etcd["client"]).fails("top", 1, "needs Coppice 0.8")
+        Tool(etcd["client"]).fails("top", 1, "needs Coppice")
 
 
 def main():

@@ -89,8 +89,3 @@ class Running:
 def raise_alarm(address, member_id):
     gateway.call(address, "maintenance/alarm",
                  {"action": "ACTIVATE", "alarm": "NOSPACE", "memberID": str(int(member_id, 16))})
-
-
-def await_cluster_version(tool):
-    """A new cluster accepts downgrades and users once its nodes have reported their versions."""
-    harness.eventually(lambda: tool.run("downgrade validate 0.2").returncode == 0, every_s=0.2)

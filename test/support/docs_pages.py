@@ -33,10 +33,9 @@ class Page:
         return [((self.path.parent / file).resolve() if file else self.path, anchor) for file, _, anchor in targets]
 
     def anchors(self):
-        """The anchors of the headings, and those that keep links to a moved section working."""
+        """The anchors of the headings."""
         headings = re.findall(r"^#+ (.*)", self.prose, re.M)
-        moved = re.findall(r'<a id="([\w-]+)"></a>', self.prose)
-        return {re.sub(r"[^\w -]", "", heading.lower()).replace(" ", "-") for heading in headings} | set(moved)
+        return {re.sub(r"[^\w -]", "", heading.lower()).replace(" ", "-") for heading in headings}
 
     def table(self, *headings):
         """Maps each code span in the first column of these sections' tables to the second column."""

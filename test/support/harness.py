@@ -40,14 +40,14 @@ def server_environment():
 
 @contextlib.contextmanager
 def coppice(voters=1, learners=0, proxies=0, extra=None, timeout_s=READY_TIMEOUT_S, *, started=None, ready=True,
-            tls=False, backup=None, bin_dir=BIN_DIR):
+            tls=False, auth=False, backup=None, bin_dir=BIN_DIR):
     """A Cluster, ready; stopped and removed afterwards. On failure its logs' ends are printed.
     `started`: the names of those that are started; all. `backup`: a file that its voters are restored from."""
     folder = tempfile.mkdtemp(prefix="coppice-e2e-")
     cluster = Cluster(folder, bin_dir)
     base_port = free_base_port()
     try:
-        cluster.create(voters, learners, proxies, base_port, extra, tls)
+        cluster.create(voters, learners, proxies, base_port, extra, tls, auth)
         for name in cluster.config["names"][:voters] if backup else []:
             cluster.restore(name, backup)
         for name in started or cluster.config["names"]:

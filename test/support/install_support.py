@@ -27,7 +27,7 @@ CONSUMER_SOURCE = """
 #include <client/lease.h>
 #include <client/mutex.h>
 #include <client/session.h>
-#include <common/client/types.h>
+#include <client/types.h>
 
 #include <iostream>
 

@@ -10,13 +10,15 @@ from cluster.ctl import Tool
 from cluster.gateway import b64
 from support.harness import COPPICECTL, ROOT, eventually, leader
 
+CURRENT, PREVIOUS = "0.17", "0.16"
 FIXTURES = os.path.join(ROOT, "test", "upgrade", "fixtures")
 NO_READ_LEASES = {"duration_ms": 2000, "prefixes": []}
 
 
 def try_ctl(cluster, name, *words, program="etcdctl"):
-    """Acts as the user in $ETCDCTL_USER, if that is set."""
-    return Tool(program, env=os.environ).run(cluster.node(name).client, "-w", "json", *words)
+    """Acts as the cluster's root if it has one, or else as the user in $ETCDCTL_USER, if that is set."""
+    tool = Tool(program, cluster.client_flags(), env=cluster.client_environment())
+    return tool.run(cluster.node(name).client, "-w", "json", *words)
 
 
 def ctl(cluster, name, *words, program="etcdctl"):
@@ -27,6 +29,10 @@ def ctl(cluster, name, *words, program="etcdctl"):
 
 def overview(cluster, name):
     return ctl(cluster, name, "cluster", program=COPPICECTL)
+
+
+def wait_for_version(cluster, names, version):
+    eventually(lambda: all(overview(cluster, name)["cluster_version"] == version for name in names), 60)
 
 
 def make_leader(cluster, name):
@@ -110,5 +116,5 @@ def downgrade(cluster, action, version=""):
 
 
 def add_unix_member(cluster):
-    """Uses a feature of release 0.3. The socket path is relative to the cluster's folder."""
+    """Raises the storage version to 0.3. The socket path is relative to the cluster's folder."""
     return try_ctl(cluster, "p1", "member", "add", "spare", "--learner", "--peer-urls=unix://spare:1")

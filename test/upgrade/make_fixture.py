@@ -6,6 +6,7 @@ Run it with the programs of the release in question. test/e2e/old_data.py opens 
     a464c51              no options
     db6f48a              --leases --members
     db6f48a-restored     --leases --members --restore
+    db6f48a-crashed      --leases --crash
     format-2             --leases --unix-peer
     format-2-auth        --leases --auth
     59a3ce5              --leases --auth --members --restore
@@ -142,6 +143,11 @@ def fill(cluster, args):
         expected["stamps"] = stamps(cluster, "v1", stamped[0]["header"]["revision"])
         assert all(change["time"] for change in expected["stamps"])
     cluster.kill("v1")  # its last write is only in the log
+    if args.crash:  # so the registry still lists every learner and proxy
+        for name in cluster.config["names"][1:]:
+            cluster.kill(name)
+        for name in ("l2", "p2"):  # these never return
+            cluster.forget(name)
     return expected
 
 
@@ -156,14 +162,14 @@ def main():
     parser.add_argument("name")
     parser.add_argument("bin_dir")
     for option in ("--leases", "--members", "--restore", "--unix-peer", "--auth", "--read-leases", "--attach",
-                   "--stamps"):
+                   "--stamps", "--crash"):
         parser.add_argument(option, action="store_true")
     args = parser.parse_args()
     if not namespaces.enter():  # where the ports stored in a fixture are free
         sys.exit("namespaces are not permitted here")
     with tempfile.TemporaryDirectory() as folder:
         cluster = Cluster(folder, args.bin_dir)
-        cluster.create(2 if args.members else 3, 1, 0, 23790)
+        cluster.create(2 if args.members else 3, *((2, 2) if args.crash else (1, 0)), 23790)
         try:
             expected = fill(cluster, args)
         finally:

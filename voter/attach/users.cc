@@ -9,7 +9,6 @@
 namespace coppice::attach {
 namespace {
 
-constexpr MinorVersion kEndsSomeLoginsVersion = 11;
 constexpr int kQuickPassesMax = 3;
 constexpr int kSessionsBehindMax = 3;
 constexpr std::size_t kRememberedUsersMax = 1000;
@@ -143,8 +142,6 @@ void Users::EndPass(Proposer& log) {
 
 // Any password may have changed, except those that etcd has just accepted again.
 void Users::EndLogins(const auth::Rules& rules, auth::Change& change) {
-  change.ends_logins = context_.replica.version < kEndsSomeLoginsVersion;
-  if (change.ends_logins) return;
   std::uint64_t position = 0;
   for (const auto& [name, user] : *rules.users) {
     ++position;

@@ -46,7 +46,6 @@ class UsersTest : public testing::Test {
  protected:
   UsersTest() {
     context_.replica.state.mode = mvcc::AttachMode::kFollowing;
-    context_.replica.version = kOwnVersion;
     context_.replica.rules = ours_.now;
     etcd_.Apply(auth::RootAndAlice());
     etcd_.Apply({auth::AddUser("bob"), auth::GrantRole("bob", "a")});
@@ -171,15 +170,6 @@ TEST_F(UsersTest, ALoginWithTheNewPasswordDoesNotSaveOlderOnes) {
   Churn(5);
   EXPECT_GT(Epoch("alice"), epoch);
   EXPECT_GT(Epoch("bob"), epoch);
-}
-
-TEST_F(UsersTest, RecreatingAUserEndsAllLoginsWhileANodeIsOlder) {
-  context_.replica.version = 10;
-  LogIn("bob");
-  const std::uint64_t epoch = Epoch("bob");
-  etcd_.Apply({{Kind::kDeleteUser, "alice"}, auth::AddUser("alice")});
-  Pass(4 * kSecond);
-  EXPECT_GT(ours_.now->base_epoch, epoch);
 }
 
 TEST_F(UsersTest, AUserNeverGetsWhatItsFormerRoleGained) {

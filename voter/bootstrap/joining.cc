@@ -116,18 +116,12 @@ void Joining::Listed(const Status& status, const std::string& response) {
   Ask(api::Method::kMemberStart);
 }
 
-std::string Joining::WhyWaiting(api::Method method, const Status& reason) const {
+std::string Joining::WhyWaiting(const Status& reason) const {
   const api::Url& url = others_[asked_ % others_.size()];
   const std::string failure = fmt::format("{}:{}: {}", url.host, url.port, MessageOf(reason));
   if (!before_replace_) return "waiting to join the cluster: " + failure;
   if (reason.code() == StatusCode::kFailedPrecondition) {
     return fmt::format("waiting to rejoin the cluster: {}", MessageOf(reason));
-  }
-  if (reason.code() == StatusCode::kUnimplemented && method == api::Method::kMemberReplace) {
-    return fmt::format(
-        "waiting to rejoin the cluster: a voter runs a release before {}. Upgrade it, or replace "
-        "this member by hand (docs/operating/members.md)",
-        VersionName(kRejoinVersion));
   }
   return fmt::format(
       "waiting for a quorum of the other voters: {}. If half or more of the voters are lost, see "
@@ -135,14 +129,14 @@ std::string Joining::WhyWaiting(api::Method method, const Status& reason) const 
       failure);
 }
 
-// Each attempt begins with kMemberStart, which every release understands. It succeeds if an
+// Each attempt begins with kMemberStart. It succeeds if an
 // operator has replaced the member meanwhile, or if the reply to a replacement was lost.
 void Joining::TryAnother(api::Method method, const Status& reason) {
   if (loop_.now() >= forget_at_) {
     forget_at_ = loop_.now() + kRepeatReason;
     logged_.clear();
   }
-  const std::string why = WhyWaiting(method, reason);
+  const std::string why = WhyWaiting(reason);
   if (logged_.insert(why).second) COPPICE_LOG(kWarn, "{}", why);
   ++asked_;
   const Micros pause = method == api::Method::kMemberReplace ? kReplacePause : kPause;

@@ -48,7 +48,7 @@ class Joining {
   void Ask(api::Method method);
   void Answered(api::Method method, const Status& status, const std::string& response);
   void Listed(const Status& status, const std::string& response);
-  std::string WhyWaiting(api::Method method, const Status& reason) const;
+  std::string WhyWaiting(const Status& reason) const;
   void TryAnother(api::Method method, const Status& reason);
 
   io::Loop& loop_;

@@ -22,8 +22,7 @@ SpacePolicy::Leader KindOfLeader(NodeId self, const OwnCommands::Input& input) {
   using Leader = SpacePolicy::Leader;
   if (input.leader == nullptr) return Leader::kNone;
   if (input.leader->id == self) return Leader::kSelf;
-  if (input.leader_version == kUnknownVersion) return Leader::kNone;
-  return input.leader_version < kHealthVersion ? Leader::kOld : Leader::kOther;
+  return input.leader_version == kUnknownVersion ? Leader::kNone : Leader::kOther;
 }
 
 bool IsQuotaAlarm(const std::pair<NodeId, mvcc::AlarmType>& alarm) {
@@ -76,7 +75,6 @@ std::optional<mvcc::AlarmOp> OwnCommands::StepSpace(Time now, NodeId self, const
   if (std::any_of(all.begin(), all.end(), IsQuotaAlarm)) space_.ForgetWrites();
   asked_ = {.leader = leader,
             .own = own,
-            .caught_up = space.caught_up,
             .over_quota = space.over_quota,
             .quota_alarm = raised(self),
             .quorum_alarm = raised(kQuorumAlarmId),

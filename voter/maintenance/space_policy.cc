@@ -28,7 +28,6 @@ SpacePolicy::Output SpacePolicy::Step(Time now, const Input& input) {
     alarm = Lead(now, input, output);
   } else {
     short_since_ = room_since_ = replaceable_since_ = kNever;
-    if (input.leader == Leader::kOld && input.caught_up) alarm = FollowOld(input);
   }
   std::optional<mvcc::AlarmOp> wanted;
   if (input.over_quota && !input.quota_alarm && input.leader != Leader::kNone) {
@@ -68,17 +67,6 @@ bool SpacePolicy::Lead(Time now, const Input& input, Output& output) {
   });
   if (HasLasted(now, room, election_timeout_, room_since_)) return false;
   return input.quorum_alarm || (!room && any_lacks);
-}
-
-// That leader would let its followers' disks fill, so one that is short raises the alarm itself.
-// If it clears the alarm while another is still short, that one raises it again.
-bool SpacePolicy::FollowOld(const Input& input) {
-  if (input.own == raft::Condition::kShortOfSpace) {
-    asked_old_leader_ = true;
-    return true;
-  }
-  if (!input.quorum_alarm && !requested_) asked_old_leader_ = false;
-  return input.quorum_alarm && (!asked_old_leader_ || LacksSpace(input.own));
 }
 
 std::optional<mvcc::AlarmOp> SpacePolicy::Pace(Time now,

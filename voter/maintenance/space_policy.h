@@ -21,11 +21,10 @@ constexpr NodeId kQuorumAlarmId{UINT64_MAX};
 // (docs/internals/adr/0047-short-of-space.md). Pure.
 class SpacePolicy {
  public:
-  enum class Leader : std::uint8_t { kNone, kSelf, kOther, kOld };  // kOld ignores conditions
+  enum class Leader : std::uint8_t { kNone, kSelf, kOther };
   struct Input {
     Leader leader = Leader::kNone;
     raft::Condition own = raft::Condition::kHealthy;
-    bool caught_up = false;  // so the next three are current
     bool over_quota = false;
     bool quota_alarm = false;  // this voter's
     bool quorum_alarm = false;
@@ -49,9 +48,8 @@ class SpacePolicy {
   Output Step(Time now, const Input& input);
 
  private:
-  // These two return whether the quorum's alarm should be on.
+  // Returns whether the quorum's alarm should be on.
   bool Lead(Time now, const Input& input, Output& output);
-  bool FollowOld(const Input& input);
   std::optional<mvcc::AlarmOp> Pace(Time now, const std::optional<mvcc::AlarmOp>& wanted);
 
   const NodeId self_;
@@ -59,7 +57,6 @@ class SpacePolicy {
   Time room_since_ = kNever;         // at a quorum
   Time replaceable_since_ = kNever;  // another voter is in a better condition
   Time short_since_ = kNever;        // as the leader
-  bool asked_old_leader_ = false;
   std::optional<mvcc::AlarmOp> requested_;
   Time repeat_at_ = 0;
   Micros pause_ = 0;

@@ -31,7 +31,6 @@ class SpacePolicyTest : public testing::Test {
   raft::Configuration voters_{{NodeId(1), NodeId(2), NodeId(3)}, {}, {}};
   std::array<std::optional<Condition>, 2> others_{Condition::kHealthy, Condition::kHealthy};
   SpacePolicy::Input input_{.leader = SpacePolicy::Leader::kSelf,
-                            .caught_up = true,
                             .configuration = &voters_,
                             .condition_of = [this](NodeId id) { return others_[id.value() - 2]; }};
   SpacePolicy policy_{NodeId(1), kSecond};
@@ -86,16 +85,10 @@ TEST_F(SpacePolicyTest, TheQuotaAlarmIsRepeatedRarelyAndNeverCleared) {
   EXPECT_TRUE(input_.quota_alarm);
 }
 
-TEST_F(SpacePolicyTest, AFollowerActsOnlyForAnOldLeader) {
+TEST_F(SpacePolicyTest, AFollowerLeavesTheQuorumsAlarmToTheLeader) {
   input_.own = Condition::kShortOfSpace;
   input_.leader = SpacePolicy::Leader::kOther;
   EXPECT_FALSE(AlarmAfter(kSecond));
-  input_.leader = SpacePolicy::Leader::kOld;
-  EXPECT_TRUE(AlarmAfter(kSecond));
-  input_.own = Condition::kHealthy;
-  EXPECT_FALSE(AlarmAfter(kSecond));
-  input_.quorum_alarm = true;
-  EXPECT_TRUE(AlarmAfter(kSecond)) << "another follower has raised it";
 }
 
 }  // namespace

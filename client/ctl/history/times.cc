@@ -73,11 +73,8 @@ Outcome FindRevisionAt(Session& session, std::string_view time, Revision& revisi
 }
 
 Outcome ExplainMissingStamps(const Status& status, Outcome failed) {
-  if (status.code() == StatusCode::kPermissionDenied && failed) {
-    failed->message += ", or a node older than Coppice 0.16 got the call for stamps";
-  }
   if (status.code() != StatusCode::kUnimplemented) return failed;
-  return Error("the server has no stamps; they need Coppice 0.16 or later on every node");
+  return Error("the server has no stamps; they need Coppice");
 }
 
 }  // namespace coppice::ctl

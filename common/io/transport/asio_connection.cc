@@ -138,11 +138,13 @@ void AsioConnection::SendHello(ConnectionClass connection_class, std::string pro
   if (!options_.peer_secret.empty()) hello.features |= kFeatureSecret;
   hello.connection_class = connection_class;
   hello.proof = std::move(proof);
+  SendHello(hello);
+}
+
+void AsioConnection::SendHello(const Hello& hello) {
   std::string bytes;
   PutHello(bytes, hello);
-  Frame frame;
-  frame.payload = bytes;
-  Send(frame);
+  Send({.stream = {}, .payload = bytes});
 }
 
 std::string& AsioConnection::BeginFrame(const Frame& frame, std::size_t payload_size) {
@@ -356,6 +358,7 @@ void AsioConnection::HandleHello(const Frame& frame) {
   if (frame.type != FrameType::kHello || !ReadHello(frame.payload, hello)) {
     return FailWith(StatusCode::kDataLoss, "did not begin with a Hello: not a Coppice peer port?");
   }
+  if (IsTooOld(hello)) return RefuseOldRelease(hello);
   if (!acceptor_ && hello.refusal != PeerRefusal::kNone) {
     const std::string why =
         fmt::format("{} refuses this node: {}", PeerName(), ExplainRefusal(hello.refusal));
@@ -374,6 +377,17 @@ void AsioConnection::HandleHello(const Frame& frame) {
     return FailWith(StatusCode::kFailedPrecondition, refusal);
   }
   acceptor_ ? AcceptorGotHello(hello) : DialerGotHello(hello);
+}
+
+void AsioConnection::RefuseOldRelease(const Hello& peer) {
+  if (acceptor_) {
+    // Every release takes disjoint transport versions as a reason to back off and ask for an
+    // upgrade.
+    Hello answer = options_.hello;
+    answer.protocol_min = answer.protocol_max = static_cast<std::uint16_t>(peer.protocol_max + 1);
+    SendHello(answer);
+  }
+  FailWith(StatusCode::kFailedPrecondition, RefusalOf(options_.hello, peer));
 }
 
 void AsioConnection::AcceptorGotHello(const Hello& hello) {
@@ -425,14 +439,8 @@ bool AsioConnection::RefuseDialer(bool proves_secret) {
   answer.connection_class = peer_.connection_class;
   answer.refusal = options_.gate->Check(peer_);
   if (answer.refusal == PeerRefusal::kNone) return false;
-  if (answer.refusal == PeerRefusal::kTooOld) {
-    // Those releases ignore `refusal`. A version mismatch makes them back off and log "upgrade".
-    answer.protocol_min = answer.protocol_max = static_cast<std::uint16_t>(peer_.protocol_max + 1);
-  }
   options_.gate->Audit(loop_.now(), peer_, PeerName(), answer.refusal);
-  std::string bytes;
-  PutHello(bytes, answer);
-  Send({.stream = {}, .payload = bytes});
+  SendHello(answer);
   Close(MakeStatus(StatusCode::kPermissionDenied, ExplainRefusal(answer.refusal)));
   return true;
 }

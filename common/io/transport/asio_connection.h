@@ -63,6 +63,7 @@ class AsioConnection final : public Connection,
 
   void OnTurn(Time now) override;
   void SendHello(ConnectionClass connection_class, std::string proof);
+  void SendHello(const Hello& hello);
   void AwaitRead();
   void AwaitFirstByte();
   void ReadSome();
@@ -73,6 +74,7 @@ class AsioConnection final : public Connection,
   void RefuseOtherProtocol();
   bool HandleFrames(std::string_view frames);
   void HandleHello(const Frame& frame);
+  void RefuseOldRelease(const Hello& peer);
   void AcceptorGotHello(const Hello& hello);
   void DialerGotHello(const Hello& hello);
   bool RefuseDialer(bool proves_secret);

@@ -384,24 +384,40 @@ TEST_F(Pair, APortInUseIsAnErrorThatNamesIt) {
   EXPECT_NE(MessageOf(result.status()).find("another process"), std::string::npos);
 }
 
-TEST_F(Pair, AnEnforcedGateTellsAnOldDialerToUpgrade) {
-  TransportOptions old = Options(1, 7, "s");
-  old.hello.version = kLeasesVersion;
-  TransportOptions acceptor = Options(2, 7, "s");
-  acceptor.gate = std::make_shared<PeerGate>(/*verifies_all=*/true);
-  acceptor.gate->SetEnforced(true);
-  Run(old, acceptor);
+TransportOptions OfRelease(MinorVersion version, TransportOptions options) {
+  options.hello.version = version;
+  return options;
+}
+
+TEST_F(Pair, ThePreviousReleaseIsAPeer) {
+  dialed.on_open = [this](Connection&) { loop.Stop(); };
+  Run(OfRelease(kPreviousVersion, Options(1, 7, "")),
+      OfRelease(kPreviousVersion, Options(2, 7, "")));
+  EXPECT_NE(dialed.opened, nullptr);
+}
+
+TEST_F(Pair, AnOlderDialerIsToldToUpgrade) {
+  Run(OfRelease(kPreviousVersion - 1, Options(1, 7, "s")), Options(2, 7, "s"));
   ASSERT_TRUE(failed.has_value());
-  EXPECT_NE(MessageOf(failed->status).find("upgrade the node"), std::string_view::npos);
+  EXPECT_TRUE(MessageOf(failed->status).ends_with("upgrade the older one")) << failed->status;
+  EXPECT_EQ(accepted.opened, nullptr);
+}
+
+TEST_F(Pair, AnOlderAcceptorIsRefusedWithBothWaysToUpgrade) {
+  Run(Options(1, 7, "s"), OfRelease(kPreviousVersion - 1, Options(2, 7, "s")));
+  ASSERT_TRUE(failed.has_value());
+  EXPECT_TRUE(MessageOf(failed->status)
+                  .ends_with("first, or stop all nodes and start " + VersionName(kOwnVersion) +
+                             " on their data"))
+      << failed->status;
   EXPECT_EQ(accepted.opened, nullptr);
 }
 
 TEST_F(Pair, NothingQueuedAfterTheGateIsEnforcedIsSent) {
-  TransportOptions old = Options(1, 7, "");
-  old.hello.version = kLeasesVersion;
   TransportOptions acceptor = Options(2, 7, "");
   acceptor.gate = std::make_shared<PeerGate>(/*verifies_all=*/true);
   accepted.on_open = [](Connection& connection) {
+    const_cast<Hello&>(connection.peer()).unverified = true;  // as if it were on another host
     connection.Send({.type = FrameType::kRequest, .stream = {}, .payload = "before"});
   };
   accepted.on_frame = [&](Connection& connection) {
@@ -409,7 +425,7 @@ TEST_F(Pair, NothingQueuedAfterTheGateIsEnforcedIsSent) {
     connection.Send({.type = FrameType::kReply, .stream = {}, .payload = "after"});
   };
   dialed.stop_on_close = true;
-  Run(old, acceptor);
+  Run(Options(1, 7, ""), acceptor);
   EXPECT_EQ(dialed.frames, std::vector<std::string>{"before"});
   EXPECT_EQ(accepted.closed.code(), StatusCode::kPermissionDenied);
 }

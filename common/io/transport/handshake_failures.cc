@@ -10,7 +10,6 @@ std::string ExplainEnd(const Stream& stream, bool dialing) {
   if (reason == "does not speak TLS") {
     reason += ", and this node does: check the port, and whether it needs http://";
   } else if (reason.ends_with("during the handshake")) {
-    // Releases before 0.5 close a plain peer port's connection without an answer.
     reason += ": this node speaks TLS, and the peer may not";
   }
   return reason;

@@ -61,16 +61,15 @@ bool ReadHello(std::string_view bytes, Hello& hello) {
   hello.role = static_cast<NodeRole>(role);
   hello.connection_class = static_cast<ConnectionClass>(connection_class);
   hello.proof = proof;
-  if (!reader.Fixed(hello.replaced_cluster)) {
-    hello.replaced_cluster = 0;
-    hello.version = kFirstVersion;
-  } else if (!reader.Fixed(hello.version)) {
-    hello.version = kLeasesVersion;
-  } else if (std::uint8_t refusal = 0; reader.Fixed(refusal)) {
-    hello.refusal = static_cast<PeerRefusal>(refusal);
-    if (std::string_view restored; reader.Bytes(restored)) {
-      hello.restored = DecodeRestoredState(restored);
-    }
+  std::uint8_t refusal = 0;
+  if (!reader.Fixed(hello.replaced_cluster) || !reader.Fixed(hello.version) ||
+      !reader.Fixed(refusal)) {
+    hello.version = kUnknownVersion;  // RefusalOf gives the advice
+    return true;
+  }
+  hello.refusal = static_cast<PeerRefusal>(refusal);
+  if (std::string_view restored; reader.Bytes(restored)) {
+    hello.restored = DecodeRestoredState(restored);
   }
   return true;
 }
@@ -89,6 +88,12 @@ std::string MakeProof(std::string_view secret, bool acceptor, std::uint64_t dial
 }
 
 std::string RefusalOf(const Hello& ours, const Hello& theirs) {
+  if (IsTooOld(theirs)) {
+    return fmt::format(
+        "runs a release before {0}, which cannot run beside {1}: upgrade every node to {0} first, "
+        "or stop all nodes and start {1} on their data",
+        VersionName(kPreviousVersion), VersionName(kOwnVersion));
+  }
   if (theirs.protocol_max < ours.protocol_min || theirs.protocol_min > ours.protocol_max) {
     return fmt::format(
         "speaks transport versions {}..{}, this process {}..{}: upgrade the older one",

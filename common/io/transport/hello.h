@@ -20,8 +20,9 @@ constexpr std::uint32_t kFeaturePings = 1;
 constexpr std::uint32_t kFeatureSecret = 4;   // The sender has a peer secret.
 constexpr std::uint32_t kFeatureLineage = 8;  // The sender takes part in kLineage frames.
 
-// Why a node with authentication enabled refuses a peer (PeerGate). The numbers are on the wire.
-enum class PeerRefusal : std::uint8_t { kNone = 0, kUnverified = 1, kTooOld = 2 };
+// Why a node with authentication enabled refuses a peer (PeerGate). The numbers are on the wire,
+// and 2 is reserved.
+enum class PeerRefusal : std::uint8_t { kNone = 0, kUnverified = 1 };
 constexpr std::string_view kUnverifiedPeerRemedy =
     "restart all nodes, one at a time, with the same --peer-secret-file and with "
     "--peer-secret-optional, and then again without --peer-secret-optional. Or use peer "
@@ -46,8 +47,7 @@ struct Hello {
   std::string proof;
   // The cluster from which the sender's was made with --force-new-cluster. 0: none, or unknown.
   std::uint64_t replaced_cluster = 0;
-  // Releases before 0.3 do not send this. ReadHello tells them apart by where their Hello ends.
-  MinorVersion version = kOwnVersion;
+  MinorVersion version = kOwnVersion;  // unknown if the Hello ends before it
   // Only an acceptor sets this, and then closes the connection.
   PeerRefusal refusal = PeerRefusal::kNone;
   RestoredState restored{};  // of a voter whose directory was made from a backup
@@ -62,6 +62,10 @@ bool ReadHello(std::string_view bytes,
 // HMAC-SHA256 over both nonces and the speaker's side; empty if `secret` is empty.
 std::string MakeProof(std::string_view secret, bool acceptor, std::uint64_t dialer_nonce,
                       std::uint64_t acceptor_nonce);
+
+inline bool IsTooOld(const Hello& peer) {
+  return peer.version < kPreviousVersion;
+}
 
 // Why a peer that says `theirs` is not to be spoken with, in words for the log; empty if it is.
 std::string RefusalOf(const Hello& ours, const Hello& theirs);

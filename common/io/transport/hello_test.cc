@@ -31,16 +31,14 @@ TEST(Hello, RoundTripsAndIgnoresWhatANewerPeerAppends) {
   EXPECT_EQ(read.replaced_cluster, 6U);
   EXPECT_EQ(read.version, kOwnVersion);
   EXPECT_EQ(read.refusal, PeerRefusal::kNone);
-  bytes.resize(bytes.size() - sizeof(hello.refusal) - sizeof(hello.version));
-  ASSERT_TRUE(ReadHello(bytes, read));
-  EXPECT_EQ(read.version, kLeasesVersion);
-  const std::size_t earlier_release = bytes.size() - sizeof(hello.replaced_cluster);
-  for (std::size_t cut = 0; cut < earlier_release; ++cut) {
-    EXPECT_FALSE(ReadHello(std::string_view(bytes).substr(0, cut), read));
+  // The first releases' Hellos end after the proof, and must be read to be refused with advice.
+  const std::size_t shortest =
+      bytes.size() - sizeof(hello.refusal) - sizeof(hello.version) - sizeof(hello.replaced_cluster);
+  for (std::size_t cut = 0; cut < bytes.size(); ++cut) {
+    Hello part;
+    ASSERT_EQ(ReadHello(std::string_view(bytes).substr(0, cut), part), cut >= shortest);
+    EXPECT_EQ(IsTooOld(part), cut >= shortest);
   }
-  ASSERT_TRUE(ReadHello(std::string_view(bytes).substr(0, earlier_release), read));
-  EXPECT_EQ(read.replaced_cluster, 0U);
-  EXPECT_EQ(read.version, kFirstVersion);
 }
 
 TEST(Hello, ProofsDependOnSecretNoncesAndSide) {

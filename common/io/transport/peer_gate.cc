@@ -24,9 +24,6 @@ std::string ExplainRefusal(PeerRefusal refusal) {
       return fmt::format(
           "authentication is enabled, so a learner or proxy on another host must be verified; {}",
           kUnverifiedPeerRemedy);
-    case PeerRefusal::kTooOld:
-      return fmt::format("authentication is enabled, which needs release {}; upgrade the node",
-                         VersionName(kAuthVersion));
     default:
       return "the reason is unknown to this release; see the other node's log";
   }

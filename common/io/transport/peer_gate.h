@@ -29,7 +29,6 @@ class PeerGate {
   }
   // Returns why `peer` is refused at this moment.
   PeerRefusal Check(const Hello& peer) const {
-    if (peer.version < kAuthVersion && enforced()) return PeerRefusal::kTooOld;
     return peer.unverified && enforced() ? PeerRefusal::kUnverified : PeerRefusal::kNone;
   }
   // Logs a refusal, unless one was logged in the last second.

@@ -26,13 +26,9 @@ TEST(PeerGate, RefusesOnlyWhileItIsEnforced) {
   PeerGate gate(/*verifies_all=*/false);
   Hello unverified;
   unverified.unverified = true;
-  Hello old;
-  old.version = kLeasesVersion;
   EXPECT_EQ(gate.Check(unverified), PeerRefusal::kNone);
-  EXPECT_EQ(gate.Check(old), PeerRefusal::kNone);
   gate.SetEnforced(true);
   EXPECT_EQ(gate.Check(unverified), PeerRefusal::kUnverified);
-  EXPECT_EQ(gate.Check(old), PeerRefusal::kTooOld);
   EXPECT_EQ(gate.Check(Hello()), PeerRefusal::kNone);
 }
 

@@ -4,13 +4,9 @@ namespace coppice::io {
 
 std::string AcceptorProofs(const TransportOptions& options, const Hello& dialer,
                            std::uint64_t acceptor_nonce) {
-  // An older dialer does not say whether it has a secret, so it counts as having none.
-  const bool current = dialer.version >= kSecretChangeVersion;
-  const bool has_secret = current && (dialer.features & kFeatureSecret) != 0;
-  if (options.peer_secret_optional && !has_secret) return {};
-  std::string proofs = MakeProof(options.peer_secret, true, dialer.nonce, acceptor_nonce);
-  if (current) proofs += MakeProof(options.second_peer_secret, true, dialer.nonce, acceptor_nonce);
-  return proofs;
+  if (options.peer_secret_optional && (dialer.features & kFeatureSecret) == 0) return {};
+  return MakeProof(options.peer_secret, true, dialer.nonce, acceptor_nonce) +
+         MakeProof(options.second_peer_secret, true, dialer.nonce, acceptor_nonce);
 }
 
 std::string DialerProof(const TransportOptions& options, const Hello& acceptor,

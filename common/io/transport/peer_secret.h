@@ -4,7 +4,6 @@
 #include <string>
 #include <string_view>
 
-#include "common/base/version.h"
 #include "common/io/transport/hello.h"
 #include "common/io/transport/transport.h"
 
@@ -12,9 +11,6 @@
 // is being changed, a node may have two, or admit peers that have none. Two nodes that both have a
 // secret must always share one. Pure.
 namespace coppice::io {
-
-// The release that sets kFeatureSecret and understands a Hello with two proofs.
-constexpr MinorVersion kSecretChangeVersion = 5;
 
 // Returns the proofs for the acceptor's Hello, one for each secret that the dialer may use. If the
 // result is not empty, the dialer must answer with a proof of its own.

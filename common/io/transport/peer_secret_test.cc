@@ -15,11 +15,10 @@ TransportOptions WithSecrets(const std::string& first, const std::string& second
   return options;
 }
 
-Hello DialerHello(std::uint32_t features, MinorVersion version = kSecretChangeVersion) {
+Hello DialerHello(std::uint32_t features) {
   Hello hello;
   hello.nonce = kDialerNonce;
   hello.features = features;
-  hello.version = version;
   return hello;
 }
 
@@ -57,11 +56,6 @@ TEST(PeerSecret, OnlyAnOptionalSecretIsWaivedAndOnlyForADialerWithoutOne) {
   options.peer_secret_optional = true;
   EXPECT_EQ(AcceptorProofs(options, DialerHello(0), kAcceptorNonce), "");
   EXPECT_NE(AcceptorProofs(options, DialerHello(kFeatureSecret), kAcceptorNonce), "");
-}
-
-TEST(PeerSecret, AnOlderDialerGetsOnlyTheFirstProof) {
-  EXPECT_EQ(AcceptorProofs(WithSecrets("s", "x"), DialerHello(0, /*version=*/4), kAcceptorNonce),
-            MakeProof("s", true, kDialerNonce, kAcceptorNonce));
 }
 
 }  // namespace

@@ -18,13 +18,11 @@ Footprint NodesFor(std::uint64_t keys, double leaf_keys, std::uint64_t separator
 }
 
 // What a node can do with an index of some size. Each includes those before it.
-enum class Headroom : std::uint8_t { kNone, kApply, kAcceptWrites, kAcceptWritesInMixedCluster };
+enum class Headroom : std::uint8_t { kNone, kApply, kAcceptWrites };
 
-Headroom HeadroomOf(const MemoryPlan& plan, MemoryUse use) {
+Headroom HeadroomOf(const MemoryPlan& plan, const MemoryUse& use) {
   if (!MayGrow(plan, use)) return Headroom::kNone;
-  if (!plan.Fits(use.demand())) return Headroom::kApply;
-  use.for_old_release = true;
-  return plan.Fits(use.demand()) ? Headroom::kAcceptWritesInMixedCluster : Headroom::kAcceptWrites;
+  return plan.Fits(use.demand()) ? Headroom::kAcceptWrites : Headroom::kApply;
 }
 
 }  // namespace

@@ -29,7 +29,7 @@ void Enrollment::Step(Time now, const Log& log, Log::Input& to_log) {
   if (const Log::Standing standing = log.standing(); standing.leads) {
     keeper_.BecomeLeader(now);
     if (!versions_ || versions_->term() != standing.term) {
-      versions_.emplace(now, standing.leader, standing.term);
+      versions_.emplace(standing.leader, standing.term);
       next_ = 0;
     }
   } else if (keeper_.leading()) {

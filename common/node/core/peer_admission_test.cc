@@ -67,10 +67,9 @@ TEST(AuthEnablePeers, WaitsForTheRecordAndNamesWhomItWouldCutOff) {
   facts.members = std::make_shared<const Members>(Members{member});
   facts.version = record;
   EXPECT_FALSE(CheckPeersForAuthEnable(facts).has_value());
-  record->nodes[proxy] = kLeasesVersion;
-  EXPECT_THAT(CheckPeersForAuthEnable(facts)->ToString(),
-              ::testing::HasSubstr("proxy p2: upgrade"));
-  record->nodes[proxy] = kAuthVersion;
+  record->nodes[proxy] = kUnknownVersion;
+  EXPECT_FALSE(CheckPeersForAuthEnable(facts).has_value());
+  record->nodes[proxy] = kPreviousVersion;
   EXPECT_TRUE(CheckPeersForAuthEnable(facts)->ok());
   record->unverified.insert(proxy);
   EXPECT_THAT(CheckPeersForAuthEnable(facts)->ToString(),

@@ -58,7 +58,6 @@ TEST(StoreUpkeep, ErasingKeepsUpWithWritesThatWouldFillTheMemory) {
     upkeep.Step(loop.now(), applied, /*lent=*/true);
     upkeep.StepWriter();
   };
-  h.store().upkeep().ReserveForOldRelease(false);
   for (int round = 0; round < 20 && !HasFailure(); ++round) {
     std::vector<mvcc::Command> puts;
     for (int i = 0; i < 4000; ++i) {

@@ -23,8 +23,6 @@ namespace {
 constexpr std::uint8_t kHopsMax = 4;
 constexpr Micros kParkedRetry = 100 * kMillisecond;
 constexpr Micros kHeldCheckInterval = 20 * kMillisecond;
-constexpr Micros kVersionWait = 2 * kSecond;
-constexpr Micros kLeftAfterVersionWait = 2 * kSecond;
 // Requests that end, or are tried again, in one turn: some milliseconds of work.
 constexpr std::size_t kPerTurnMax = 1000;
 constexpr std::size_t kPrefetchAhead = 2;   // requests
@@ -192,35 +190,6 @@ void StateAccess::Forward(const api::Request& request, std::unique_ptr<api::Repl
     return Park(request, std::move(replier));
   }
   forwarder_.ToLeader(request, api::MarkResponse(request, loop_, marks(), std::move(replier)));
-}
-
-bool StateAccess::CheckVersion(MinorVersion needed, const api::Request& request,
-                               std::unique_ptr<api::Replier>& replier, NodeId leaving) {
-  const replica::ClusterVersion& version = *facts_->version;
-  if (!facts_->is_leader || needed <= version.storage) return true;
-  if (version.term != facts_->term) {  // an earlier leader's record may be out of date
-    Park(request, std::move(replier));
-    return false;
-  }
-  const std::string why = version.WhyUnavailable(needed, *facts_->members, leaving);
-  if (why.empty()) return true;
-  // The record has a node's version a moment after the node has registered. Shortening the deadline
-  // limits the wait for it, as a node that is down or behind an old relay stays unknown.
-  const auto unknown = [&version](const replica::Registration& member) {
-    return version.Of(member.id) == kUnknownVersion;
-  };
-  if (request.deadline - loop_.now() > kLeftAfterVersionWait &&
-      std::any_of(facts_->members->begin(), facts_->members->end(), unknown)) {
-    api::Request waiting = request;
-    waiting.deadline =
-        std::min(request.deadline, loop_.now() + kVersionWait + kLeftAfterVersionWait);
-    Park(waiting, std::move(replier));
-    return false;
-  }
-  std::exchange(replier, nullptr)
-      ->Fail(MakeStatus(StatusCode::kFailedPrecondition,
-                        "this request needs cluster version " + VersionName(needed) + ": " + why));
-  return false;
 }
 
 bool StateAccess::Permit(api::Clearance clearance, const api::Request& request,

@@ -63,11 +63,6 @@ class StateAccess final : private io::TurnTask {
   void Write(const api::Request& request, const mvcc::Command& command, EncodeResult encode,
              std::unique_ptr<api::Replier> replier);
   void Forward(const api::Request& request, std::unique_ptr<api::Replier> replier);
-  // Returns whether the request may go on to use a feature of version `needed`. If not, this has
-  // taken `replier`, to refuse the request or to hold it until the cluster version is known. Only
-  // the leader checks. The node `leaving` does not count.
-  bool CheckVersion(MinorVersion needed, const api::Request& request,
-                    std::unique_ptr<api::Replier>& replier, NodeId leaving = {});
   // Returns whether the caller has the clearance. If not, this has taken `replier`, to refuse the
   // request or to serve it anew once the rules are known to be current.
   bool Permit(api::Clearance clearance, const api::Request& request,

@@ -19,31 +19,22 @@ std::string ListNodes(std::vector<std::string> names) {
   return fmt::format("{} and {} more", fmt::join(names, ", "), more);
 }
 
-Status WouldCutOff(const std::vector<std::string>& names, std::string_view remedy) {
-  return MakeStatus(
-      StatusCode::kFailedPrecondition,
-      fmt::format("enabling authentication would cut off {}: {}", ListNodes(names), remedy));
-}
-
 }  // namespace
 
 std::optional<Status> CheckPeersForAuthEnable(const Facts& facts) {
   if (facts.members == nullptr) return OkStatus();
   const replica::ClusterVersion& record = *facts.version;
-  std::vector<std::string> too_old;
   std::vector<std::string> unverified;
   for (const replica::Registration& member : *facts.members) {
     if (member.role == NodeRole::kVoter) continue;
-    if (record.term != facts.term || !record.nodes.contains(member.id)) return std::nullopt;
-    const std::string name = fmt::format("{} {}", NameOf(member.role), member.name);
-    if (record.Of(member.id) < kAuthVersion) too_old.push_back(name);
-    if (record.unverified.contains(member.id)) unverified.push_back(name);
+    if (record.term != facts.term || record.Of(member.id) == kUnknownVersion) return std::nullopt;
+    if (!record.unverified.contains(member.id)) continue;
+    unverified.push_back(fmt::format("{} {}", NameOf(member.role), member.name));
   }
-  if (!too_old.empty()) {
-    return WouldCutOff(too_old,
-                       fmt::format("upgrade to release {} first", VersionName(kAuthVersion)));
-  }
-  return unverified.empty() ? OkStatus() : WouldCutOff(unverified, io::kUnverifiedPeerRemedy);
+  if (unverified.empty()) return OkStatus();
+  return MakeStatus(StatusCode::kFailedPrecondition,
+                    fmt::format("enabling authentication would cut off {}: {}",
+                                ListNodes(unverified), io::kUnverifiedPeerRemedy));
 }
 
 }  // namespace coppice::node

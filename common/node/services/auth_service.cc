@@ -124,7 +124,6 @@ void AuthService::Change(const api::Request& request, std::unique_ptr<api::Repli
   StatusOr<ParsedAuthChange> parsed = ParseAuthChange(request, settings.bcrypt_cost);
   if (!parsed.ok()) return replier->FailNotProposed(parsed.status());
   if (!state_.facts()->is_leader) return state_.Forward(request, std::move(replier));
-  if (!state_.CheckVersion(kAuthVersion, request, replier)) return;
   if (parsed->password) return HashAndPropose(request, *std::move(parsed), std::move(replier));
   auth::Change& change = parsed->change;
   if (!change.password.empty() && change.password == CurrentHash(*state_.view().rules, change)) {

@@ -77,27 +77,6 @@ void Answer(const Facts& facts, const MemberAnswer& answer, api::Replier& replie
   Reply(replier, response, ServedBy(facts));
 }
 
-MinorVersion VersionForChange(const replica::MemberChange& change) {
-  if (const auto* add = std::get_if<replica::MemberAdd>(&change)) {
-    return replica::VersionForPeerUrls(add->member.peer_urls);
-  }
-  const auto* update = std::get_if<replica::MemberUpdate>(&change);
-  return update == nullptr ? kLeasesVersion : replica::VersionForPeerUrls(update->peer_urls);
-}
-
-// Only the remaining voters decide on a replacement or forward the request, so only they count. A
-// member that has never reported its version does not: it may be waiting for a replacement itself.
-std::string WhyTooOldToReplace(const Facts& facts, const std::string& name) {
-  Members voters;
-  for (const replica::Registration& node : *facts.members) {
-    if (node.role == NodeRole::kVoter && node.name != name &&
-        facts.version->Of(node.id) != kUnknownVersion) {
-      voters.push_back(node);
-    }
-  }
-  return facts.version->WhyUnavailable(kRejoinVersion, voters);
-}
-
 // What a voter that starts has to know: its cluster and id, and who the members are.
 void AnswerStart(const Facts& facts, const MemberAnswer& answer, api::Replier& replier) {
   std::string bytes;
@@ -223,11 +202,6 @@ void ClusterService::MemberReplace(const api::Request& request,
     return replier->FailNotProposed(
         MakeStatus(StatusCode::kInvalidArgument, "malformed request to replace a member"));
   }
-  if (const std::string why = WhyTooOldToReplace(facts, replace.start.name); !why.empty()) {
-    return replier->Fail(
-        MakeStatus(StatusCode::kFailedPrecondition,
-                   "this needs cluster version " + VersionName(kRejoinVersion) + ": " + why));
-  }
   Change(request, std::move(replace), std::move(replier));
 }
 
@@ -236,9 +210,6 @@ void ClusterService::Change(const api::Request& request, replica::MemberChange c
   if (pending_.size() >= kPendingMax) {
     return replier->FailNotProposed(api::ToStatus(api::EtcdError::kRequestTooManyRequests));
   }
-  const auto* remove = std::get_if<replica::MemberRemove>(&change);
-  const NodeId leaving = remove == nullptr ? NodeId() : remove->id;
-  if (!state_.CheckVersion(VersionForChange(change), request, replier, leaving)) return;
   MemberQuestion question;
   question.loop = options_.index;
   question.token = pending_.Add({std::move(replier), request});

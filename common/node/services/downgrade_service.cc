@@ -17,7 +17,7 @@ namespace {
 
 constexpr Micros kDowngradeTimeout = 5 * kSecond;
 
-// As in etcd, the target is MAJOR.MINOR[.PATCH]. It may be any earlier release from 0.2 on.
+// As in etcd, the target is MAJOR.MINOR[.PATCH]. It must be the previous release.
 StatusOr<MinorVersion> ParseDowngradeTarget(const std::string& text) {
   const std::vector<std::string> parts = absl::StrSplit(text, absl::MaxSplits('.', 2));
   unsigned numbers[3] = {};
@@ -26,9 +26,7 @@ StatusOr<MinorVersion> ParseDowngradeTarget(const std::string& text) {
       return api::ToStatus(api::EtcdError::kWrongDowngradeVersionFormat);
     }
   }
-  if (numbers[0] == 0 && numbers[1] >= kLeasesVersion && numbers[1] < kOwnVersion) {
-    return static_cast<MinorVersion>(numbers[1]);
-  }
+  if (numbers[0] == 0 && numbers[1] == kPreviousVersion) return kPreviousVersion;
   return api::ToStatus(api::EtcdError::kInvalidDowngradeTargetVersion);
 }
 

@@ -90,7 +90,6 @@ void LeaseService::Grant(const api::Request& request, std::unique_ptr<api::Repli
   if (parsed.ttl() > kTtlMax) {
     return replier->FailNotProposed(api::ToStatus(api::EtcdError::kLeaseTtlTooLarge));
   }
-  if (!state_.CheckVersion(kLeasesVersion, request, replier)) return;
   mvcc::LeaseGrantOp op;
   op.id = parsed.id();
   op.ttl = std::max(parsed.ttl(), state_.limits().lease_ttl_min);
@@ -107,7 +106,6 @@ void LeaseService::Revoke(const api::Request& request, std::unique_ptr<api::Repl
   if (const Status status = api::ParseMessage(request.bytes, parsed); !status.ok()) {
     return replier->FailNotProposed(status);
   }
-  if (!state_.CheckVersion(kLeasesVersion, request, replier)) return;
   state_.Write(request, mvcc::LeaseRevokeOp{.id = parsed.id()}, EncodeRevoke, std::move(replier));
 }
 

@@ -97,7 +97,6 @@ void ReadLeaseService::Propose(const api::Request& request, const mvcc::ReadLeas
   const StatusOr<replica::LeasedPrefixes> next = replica::ChangePrefixes(list, op);
   if (!next.ok()) return replier->Fail(next.status());
   if (*next == list) return Reply(*replier, coppice::ReadLeaseChangeResponse(), ServedBy(facts));
-  if (!state_.CheckVersion(kReadLeasesVersion, request, replier)) return;
   state_.Write(request, op, EncodeReadLeaseChange, std::move(replier));
 }
 

@@ -63,14 +63,6 @@ Status WhyNoRevision(const mvcc::TimePosition& position) {
                                     : "the next stamp is ahead of the voters' clocks"));
 }
 
-// With authentication, such a leader would deny permission for the call, and log it as an audit
-// event.
-bool LeaderLacksStamps(const Facts& facts) {
-  const MinorVersion version = facts.version->Of(facts.leader);
-  return facts.version->term == facts.term && version != kUnknownVersion &&
-         version < kStampsVersion;
-}
-
 // Parsing a message of empty fields would take many times its size.
 Status CheckFieldCount(std::string_view request) {
   int fields = 0;
@@ -184,10 +176,6 @@ void StampService::AwaitLaterTime(const SearchPtr& search, std::unique_ptr<api::
   if (state_.facts()->attached) {
     return replier->Fail(MakeStatus(StatusCode::kFailedPrecondition,
                                     "coppice: the writes of an attached etcd have no stamps"));
-  }
-  if (LeaderLacksStamps(*state_.facts())) {
-    return replier->Fail(
-        MakeStatus(StatusCode::kUnimplemented, "coppice: the leader's release has no stamps"));
   }
   if (!state_.facts()->is_leader) return state_.Forward(search->request, std::move(replier));
   if (!search->before_write) {

@@ -91,8 +91,7 @@ void SourceLink::Serve(const api::Request& request, std::unique_ptr<api::Replier
   backend_.Send(request, std::move(replier), links::Backend::Keep::kNo);
 }
 
-void SourceLink::OnUp(links::Backend& backend) {
-  version_ = backend.connection()->peer().version;
+void SourceLink::OnUp(links::Backend& /*backend*/) {
   turns_.Now();
 }
 

@@ -50,7 +50,6 @@ class SourceLink final : private links::Backend::Observer, private api::Node {
   const Status& failure() const { return failure_; }
   int losses() const { return losses_; }  // of the connection
   Micros round_trip() const { return backend_.round_trip(); }
-  MinorVersion version() const { return version_; }  // the source's, once it was up
   // How long to wait for the first answer.
   Micros Patience() const;
 
@@ -70,7 +69,6 @@ class SourceLink final : private links::Backend::Observer, private api::Node {
   bool answered_ = false;
   bool closing_ = false;
   int losses_ = 0;
-  MinorVersion version_ = kUnknownVersion;
   Status failure_;
   std::deque<std::unique_ptr<Question>> asked_;  // in the order of their parts; outlives backend_
   links::Backend backend_;

@@ -9,7 +9,6 @@ namespace coppice::node {
 namespace {
 
 constexpr std::size_t kRunnersMax = 64;
-constexpr MinorVersion kSnapshotDiskVersion = 10;  // checks StateQuestion::disk_bytes_max
 constexpr std::size_t kFailuresNamedMax = 8;
 
 }  // namespace
@@ -54,11 +53,6 @@ void SourceRace::DropFailed(Time now) {
     const SourceLink& link = *runner.link;
     if (!link.failure().ok()) {
       NoteFailure(link.url(), MessageOf(link.failure()));
-      return true;
-    }
-    const MinorVersion needed = room_.disk_bytes == 0 ? kHealthVersion : kSnapshotDiskVersion;
-    if (room_.strict && link.up() && link.version() < needed) {
-      NoteFailure(link.url(), "its release cannot tell whether its snapshot would fit");
       return true;
     }
     if (link.answered() || now < runner.since + link.Patience()) return false;

@@ -17,7 +17,7 @@ namespace coppice::node {
 // The memory and disk space that a node has for a snapshot.
 struct SnapshotRoom {
   std::uint64_t index_bytes = 0;  // 0: no limit
-  bool strict = false;            // sources that are too old to check it are skipped
+  bool strict = false;            // a replay does not fit, although the log is complete
   std::uint64_t disk_bytes = 0;   // 0: no limit
 };
 

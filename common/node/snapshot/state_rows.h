@@ -24,7 +24,6 @@ struct StateQuestion {
   // neither send nor read it, so it is more than 0 only after a part with `skips`.
   std::optional<std::size_t> skip{};
   // The sender refuses a new snapshot whose index is larger; 0: no limit. Sent only with `skip`.
-  // Releases before kHealthVersion ignore it.
   std::uint64_t index_bytes_max = 0;
   std::uint64_t disk_bytes_max = 0;  // likewise for its size on disk
   struct Files {

@@ -48,8 +48,9 @@ struct Renewal {
   NodeId id;
   std::int64_t boot = 0;
   Micros age = 0;
-  MinorVersion version = kUnknownVersion;  // a hop through a release before 0.3 drops it
-  bool unverified = false;                 // io::Hello::unverified, as the first hop has found
+  // These two are from the node's io::Hello at the first hop.
+  MinorVersion version = kUnknownVersion;
+  bool unverified = false;
   bool operator==(const Renewal&) const = default;
 };
 
@@ -59,8 +60,7 @@ struct RenewBundle {
   std::vector<Renewal> renewals;
   std::vector<Registration> joins;
   bool empty() const { return renewals.empty() && joins.empty(); }
-  // Records the version from the Hello of the node that sent this bundle. The receiver does this
-  // because releases before 0.3 do not report their own. It also records `unverified`.
+  // Records what the Hello says about the node that sent this bundle. The receiver calls this.
   void SetSenderVersion(NodeId sender, MinorVersion version, bool unverified = false);
 };
 

@@ -23,8 +23,7 @@ namespace coppice::replica {
 // the whole contents are asked for.
 //
 // While the source reports more than `proxies_max` proxies, the copy is partial
-// (Registry::partial), unless a complete one was needed lately. Older releases report none, and
-// send everything.
+// (Registry::partial), unless a complete one was needed lately.
 //
 // Pure. Thread: its loop's.
 class RegistryFollower {

@@ -1,7 +1,5 @@
 #include "common/replica/version/cluster_version.h"
 
-#include <fmt/format.h>
-
 #include <algorithm>
 #include <cstdint>
 
@@ -15,12 +13,6 @@ constexpr std::uint32_t kClusterVersionField = 4;
 constexpr std::uint32_t kVersionDeltaField = 7;
 constexpr std::uint8_t kNodeListed = 1;
 constexpr std::uint8_t kNodeUnverified = 2;
-constexpr std::size_t kNamedNodesMax = 10;
-
-// Release 0.2 reports no versions, and its clusters must keep the features that they have.
-MinorVersion Assumed(MinorVersion reported) {
-  return reported == kUnknownVersion ? kLeasesVersion : reported;
-}
 
 bool ReadClusterVersion(std::string_view bytes, ClusterVersion& out) {
   WireReader reader(bytes);
@@ -56,7 +48,7 @@ bool ReadVersionDelta(std::string_view bytes, VersionDelta& out) {
   return true;
 }
 
-// Older releases skip the new field and see the expiry of a node that does not exist.
+// The registry skips the field, and sees the expiry of a node that does not exist.
 std::string AsRegistryNoOp(std::uint32_t field, std::string_view body) {
   std::string payload = EncodeRegistryChange(RegistryExpire{NodeId(0), 1});
   PutBytesField(payload, field, body);
@@ -85,39 +77,10 @@ void ClusterVersion::Set(NodeId node, std::optional<NodeVersion> value) {
 }
 
 MinorVersion ClusterVersion::Current() const {
-  MinorVersion lowest = decided() ? kOwnVersion : Assumed(kUnknownVersion);
+  MinorVersion lowest = decided() ? kOwnVersion : kPreviousVersion;
   if (downgrade != 0) lowest = std::min(lowest, downgrade);
-  for (const auto& [id, version] : nodes) lowest = std::min(lowest, Assumed(version));
-  return std::max(lowest, storage);
-}
-
-bool ClusterVersion::HasReleaseBefore(MinorVersion version) const {
-  if (!decided() || (downgrade != 0 && downgrade < version)) return true;
-  return std::any_of(nodes.begin(), nodes.end(), [version](const auto& node) {
-    return node.second != kUnknownVersion && node.second < version;
-  });
-}
-
-std::string ClusterVersion::WhyUnavailable(MinorVersion needed,
-                                           std::span<const Registration> members,
-                                           NodeId leaving) const {
-  if (needed <= storage) return {};
-  if (downgrade != 0 && needed > downgrade) {
-    return fmt::format("a downgrade to {} is in progress; `etcdctl downgrade cancel` ends it",
-                       VersionName(downgrade));
-  }
-  std::string why;
-  std::size_t behind = 0;
-  for (const Registration& member : members) {
-    if (member.id == leaving || Assumed(Of(member.id)) >= needed) continue;
-    if (++behind > kNamedNodesMax) continue;
-    why += behind == 1 ? "upgrade or remove " : ", ";
-    why += fmt::format("{} {} (version {})", NameOf(member.role),
-                       member.name.empty() ? fmt::format("{:x}", member.id.value()) : member.name,
-                       VersionName(Of(member.id)));
-  }
-  if (behind > kNamedNodesMax) why += fmt::format(" and {} more", behind - kNamedNodesMax);
-  return why;
+  for (const auto& [id, version] : nodes) lowest = std::min(lowest, version);
+  return std::max({lowest, storage, kPreviousVersion});
 }
 
 bool ClusterVersion::HasVoterAt(MinorVersion version, std::span<const Registration> members) const {

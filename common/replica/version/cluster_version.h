@@ -37,15 +37,9 @@ struct ClusterVersion {
   MinorVersion Of(NodeId node) const;
   std::optional<NodeVersion> Find(NodeId node) const;
   void Set(NodeId node, std::optional<NodeVersion> value);
-  // Returns the newest version whose features may be used.
+  // Returns the newest version whose features may be used. It is at least kPreviousVersion: a node
+  // that has not reported, or is listed with an older release, can only connect with that or later.
   MinorVersion Current() const;
-  // Returns whether a release before `version` runs or is the target of a downgrade; true if
-  // undecided. Unlike Current, it ignores nodes that have not reported yet, such as a new member.
-  bool HasReleaseBefore(MinorVersion version) const;
-  // Returns why a feature of version `needed` may not be used, naming the `members` that are
-  // behind, or an empty string if it may. The node `leaving` does not count.
-  std::string WhyUnavailable(MinorVersion needed, std::span<const Registration> members,
-                             NodeId leaving = {}) const;
   // Returns whether a voter among `members` is known to run `version` or an older one.
   bool HasVoterAt(MinorVersion version, std::span<const Registration> members) const;
 
@@ -53,15 +47,15 @@ struct ClusterVersion {
 };
 using ClusterVersionPtr = std::shared_ptr<const ClusterVersion>;
 
-// Returns the version that every node needs before a member may have these peer URLs.
+// Returns the storage version of a member with these peer URLs.
 MinorVersion VersionForPeerUrls(std::span<const std::string> urls);
 
-// The encoding is the payload of a kRegistry entry that releases before 0.3 apply as a no-op.
+// The encoding is the payload of a kRegistry entry that leaves the registry unchanged.
 std::string EncodeClusterVersion(const ClusterVersion& version);
 // Returns false if the payload is malformed or is another kind of registry change.
 bool DecodeClusterVersion(std::string_view payload, ClusterVersion& out);
 
-// The same for a delta, which releases before kFleetVersion apply as a no-op.
+// The same for a delta.
 std::string EncodeVersionDelta(const VersionDelta& delta);
 bool DecodeVersionDelta(std::string_view payload, VersionDelta& out);
 

@@ -11,10 +11,6 @@ constexpr Micros kRecordRetry = kSecond;             // a full proposal queue dr
 constexpr Micros kReportKept = 10 * kSecond;         // of a node that is not registered
 constexpr std::size_t kReportsMax = 65536;
 
-bool SkipsDeltas(MinorVersion version) {
-  return version != kUnknownVersion && version < kFleetVersion;
-}
-
 }  // namespace
 
 void VersionKeeper::Received(Time now, const RenewBundle& bundle) {
@@ -58,21 +54,10 @@ Time VersionKeeper::NextDeadline() const {
   return proposed_.empty() ? due_ : std::max(due_, proposed_at_ + kRecordPause);
 }
 
-// A voter that has never started has no boot time, and is not waited for.
-bool VersionKeeper::AllReported(Members members) const {
-  return std::all_of(members.begin(), members.end(), [this](const Registration& member) {
-    return member.id == self_ || member.boot == 0 || reports_.contains(member.id);
-  });
-}
-
 void VersionKeeper::MarkAll(const ClusterVersion& applied, Members members) {
   marked_.insert(self_);
   for (const auto& [id, version] : applied.nodes) marked_.insert(id);
-  older_stores_ = false;
-  for (const Registration& member : members) {
-    marked_.insert(member.id);
-    if (member.role != NodeRole::kProxy && SkipsDeltas(applied.Of(member.id))) older_stores_ = true;
-  }
+  for (const Registration& member : members) marked_.insert(member.id);
 }
 
 std::optional<NodeVersion> VersionKeeper::Wanted(NodeId id, const ClusterVersion& applied,
@@ -115,15 +100,9 @@ void VersionKeeper::ExpireReport(Time now, NodeId id) {
 }
 
 bool VersionKeeper::NeedsComplete(const ClusterVersion& applied, const VersionDelta& delta) const {
-  if (applied.term != term_ || applied.storage != storage_ ||
-      applied.downgrade != downgrade_.value_or(applied.downgrade)) {
-    return true;
-  }
-  if (delta.empty()) return false;
-  if (older_stores_ || applied.downgrade != 0) return true;
-  return std::any_of(delta.begin(), delta.end(), [](const auto& change) {
-    return SkipsDeltas(change.second.value_or(NodeVersion()).version);
-  });
+  return applied.term != term_ || applied.storage != storage_ ||
+         applied.downgrade != downgrade_.value_or(applied.downgrade) ||
+         (applied.downgrade != 0 && !delta.empty());
 }
 
 ClusterVersion VersionKeeper::Complete(ClusterVersion record, const VersionDelta& delta,
@@ -131,9 +110,11 @@ ClusterVersion VersionKeeper::Complete(ClusterVersion record, const VersionDelta
   record.term = term_;
   record.downgrade = downgrade_.value_or(record.downgrade);
   for (const auto& [id, node] : delta) record.Set(id, node);
-  // From here on that voter holds the cluster version down. The downgrade cannot end with the last
-  // voter, as in etcd, because a leader at 0.2 does not write this record.
-  if (record.HasVoterAt(record.downgrade, members)) downgrade_ = record.downgrade = 0;
+  // A voter that runs the target holds the cluster version down itself. An earlier release may have
+  // left a target that this one cannot run beside.
+  if (record.downgrade < kPreviousVersion || record.HasVoterAt(record.downgrade, members)) {
+    downgrade_ = record.downgrade = 0;
+  }
   storage_ = record.storage;
   return record;
 }
@@ -141,10 +122,6 @@ ClusterVersion VersionKeeper::Complete(ClusterVersion record, const VersionDelta
 std::optional<VersionKeeper::Proposal> VersionKeeper::Step(Time now, const ClusterVersion& applied,
                                                            Members members) {
   if (now < NextDeadline()) return std::nullopt;
-  if (!applied.decided() && now < since_ + kFirstReportWait && !AllReported(members)) {
-    due_ = since_ + kFirstReportWait;
-    return std::nullopt;
-  }
   const VersionDelta delta = Compare(now, applied, members);
   const bool complete = NeedsComplete(applied, delta);
   if (!complete && delta.empty()) {

@@ -19,25 +19,19 @@ namespace coppice::replica {
 // VersionKeeper keeps the ClusterVersion record up to date for one leader's term. It learns each
 // node's version from registry renewals, and compares only the nodes that have changed.
 //
-// It proposes a VersionDelta where it can. Releases before kFleetVersion skip deltas, so it
-// proposes the complete record when a node reports such a release, while a voter or learner runs
-// one, and during a downgrade. It also does so at the start of the term, and when the storage
-// version or the downgrade target changes.
+// It proposes the complete record at the start of the term, during a downgrade, and when the
+// storage version or the downgrade target changes. Otherwise it proposes a VersionDelta.
 //
 // Pure. Thread: the core loop's.
 class VersionKeeper {
  public:
-  // How long the very first record waits for registered nodes that have not reported. A learner
-  // renews every 2.5 s, and each relay adds up to 0.5 s.
-  static constexpr Micros kFirstReportWait = 4 * kSecond;
-
   struct Proposal {
     std::string payload;  // of a kRegistry entry
     bool complete = false;
   };
   using Members = std::span<const Registration>;  // sorted by ID
 
-  VersionKeeper(Time now, NodeId self, Term term) : self_(self), term_(term), since_(now) {}
+  VersionKeeper(NodeId self, Term term) : self_(self), term_(term) {}
 
   void Received(Time now, const RenewBundle& bundle);
   // Holds the cluster at `target` until a voter runs that version. 0 cancels.
@@ -63,7 +57,6 @@ class VersionKeeper {
     NodeVersion node;
     Time at = 0;
   };
-  bool AllReported(Members members) const;
   void MarkAll(const ClusterVersion& applied, Members members);
   std::optional<NodeVersion> Wanted(NodeId id, const ClusterVersion& applied,
                                     Members members) const;
@@ -74,14 +67,12 @@ class VersionKeeper {
 
   NodeId self_;
   Term term_;
-  Time since_;
   std::map<NodeId, Report> reports_;
   // The nodes that have a report but are not members, and when to look at each again.
   std::deque<std::pair<Time, NodeId>> strangers_;
   // Invariant: unless `mark_all_` is set, the applied record is right about every other node.
   std::set<NodeId> marked_;
   bool mark_all_ = true;
-  bool older_stores_ = false;  // the applied record has a voter or learner that skips deltas
   std::optional<MinorVersion> downgrade_;  // empty: as the applied record says
   MinorVersion storage_ = 0;               // of the last complete proposal
   std::string proposed_;

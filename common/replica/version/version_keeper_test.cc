@@ -67,76 +67,65 @@ class VersionKeeperTest : public testing::Test {
   Time now = kSecond;
   std::vector<Registration> members;
   ClusterVersion applied;
-  VersionKeeper keeper{now, NodeId(1), Term(1)};
+  VersionKeeper keeper{NodeId(1), Term(1)};
 };
 
-TEST_F(VersionKeeperTest, FeaturesWaitForEveryTierAndTheRefusalNamesTheNodesBehind) {
-  ReportAll(2, 3, 1);
-  EXPECT_EQ(applied.Current(), 1);
-  EXPECT_EQ(applied.WhyUnavailable(2, members), "upgrade or remove proxy p4 (version 0.1)");
-  EXPECT_EQ(applied.WhyUnavailable(3, members),
-            "upgrade or remove voter v2 (version 0.2), proxy p4 (version 0.1)");
-  ReportAll(3, 3, 3);
-  EXPECT_EQ(applied.Current(), 3);
-  EXPECT_EQ(applied.WhyUnavailable(3, members), "");
+TEST_F(VersionKeeperTest, TheClusterVersionWaitsForEveryTier) {
+  EXPECT_EQ(applied.Current(), kPreviousVersion);
+  EXPECT_TRUE(Pass());
+  EXPECT_EQ(applied.Current(), kPreviousVersion) << "the others have not reported";
+  ReportAll(kOwnVersion, kOwnVersion, kPreviousVersion);
+  EXPECT_EQ(applied.Current(), kPreviousVersion);
+  ReportAllCurrent();
+  EXPECT_EQ(applied.Current(), kOwnVersion);
   EXPECT_FALSE(Pass());
   EXPECT_EQ(keeper.NextDeadline(), kNever);
 }
 
-TEST_F(VersionKeeperTest, TheFirstRecordWaitsForSilentNodesAndThenAllowsLeases) {
-  for (int second = 1; second < 4; ++second) EXPECT_FALSE(Pass());
-  EXPECT_TRUE(Pass());
-  EXPECT_EQ(applied.Current(), kLeasesVersion);
-}
-
 TEST_F(VersionKeeperTest, ANewLeaderRewritesTheRecordAndRemembersNodesThatAreDown) {
-  ReportAll(1, 3, 3);
-  keeper = VersionKeeper(now, NodeId(1), Term(2));
+  ReportAll(kPreviousVersion, kOwnVersion, kOwnVersion);
+  keeper = VersionKeeper(NodeId(1), Term(2));
   EXPECT_TRUE(Pass());
-  EXPECT_EQ(applied.Of(NodeId(2)), 1);
-  EXPECT_EQ(applied.Of(NodeId(3)), 3);
+  EXPECT_EQ(applied.Of(NodeId(2)), kPreviousVersion);
+  EXPECT_EQ(applied.Of(NodeId(3)), kOwnVersion);
 }
 
-TEST_F(VersionKeeperTest, AnOldNodeDoesNotBlockItsOwnRemoval) {
-  ReportAll(1, 3, 3);
-  EXPECT_EQ(applied.WhyUnavailable(2, members, NodeId(2)), "");
-  members.erase(members.begin() + 1);
-  keeper.MembersChanged();
-  Pass();
-  EXPECT_EQ(applied.Current(), 3);
-}
-
-TEST_F(VersionKeeperTest, AnOldNodeCannotTakeAwayAFeatureThatIsInUse) {
-  applied.storage = 2;
-  ReportAll(3, 1, 3);
-  EXPECT_EQ(applied.Current(), 2);
-  EXPECT_EQ(applied.WhyUnavailable(2, members), "");
+TEST_F(VersionKeeperTest, TheRecordOfAStoppedOldClusterRisesAsItsNodesReturnOrExpire) {
+  applied = {.term = Term(1), .storage = kAuthVersion, .downgrade = 8};
+  for (const Registration& member : members) applied.nodes[member.id] = 9;
+  keeper = VersionKeeper(NodeId(1), Term(2));
+  Report(2, kOwnVersion);
+  Report(3, kOwnVersion);
+  EXPECT_TRUE(Pass());
+  EXPECT_EQ(applied.downgrade, 0);
+  EXPECT_EQ(applied.Current(), kPreviousVersion);
+  members.pop_back();
+  keeper.NodeChanged(NodeId(4));
+  EXPECT_TRUE(Pass());
+  EXPECT_EQ(applied.Current(), kOwnVersion);
+  EXPECT_EQ(applied.storage, kAuthVersion);
+  EXPECT_FALSE(Pass());
 }
 
 TEST_F(VersionKeeperTest, ALostProposalIsRepeated) {
-  ReportAll(3, 3, 3);
-  Report(4, 2);
+  ReportAllCurrent();
+  Report(4, kPreviousVersion);
   EXPECT_TRUE(Pass(/*commit=*/false));
   EXPECT_TRUE(Pass());
-  EXPECT_EQ(applied.Current(), 2);
+  EXPECT_EQ(applied.Current(), kPreviousVersion);
 }
 
 TEST_F(VersionKeeperTest, ADowngradeSurvivesElectionsAndEndsWithTheFirstOldVoter) {
-  keeper.SetDowngrade(2);
-  ReportAll(3, 3, 3);
-  EXPECT_EQ(applied.Current(), 2);
-  keeper = VersionKeeper(now, NodeId(1), Term(2));
-  ReportAll(3, 2, 2);
-  EXPECT_EQ(applied.downgrade, 2);
-  ReportAll(2, 2, 2);
+  keeper.SetDowngrade(kPreviousVersion);
+  ReportAllCurrent();
+  EXPECT_EQ(applied.Current(), kPreviousVersion);
+  keeper = VersionKeeper(NodeId(1), Term(2));
+  ReportAll(kOwnVersion, kPreviousVersion, kPreviousVersion);
+  EXPECT_EQ(applied.downgrade, kPreviousVersion);
+  ReportAll(kPreviousVersion, kPreviousVersion, kPreviousVersion);
   EXPECT_EQ(applied.downgrade, 0);
-  ReportAll(3, 3, 3);
-  EXPECT_EQ(applied.Current(), 3);
-}
-
-TEST_F(VersionKeeperTest, TheRefusalNamesTenNodesAtMost) {
-  for (int i = 0; i < 96; ++i) Add("l", NodeRole::kLearner);
-  EXPECT_TRUE(applied.WhyUnavailable(3, members).ends_with(" and 90 more"));
+  ReportAllCurrent();
+  EXPECT_EQ(applied.Current(), kOwnVersion);
 }
 
 TEST_F(VersionKeeperTest, TheVersionOfAJoiningNodeTravelsThroughRelays) {
@@ -174,7 +163,7 @@ TEST_F(VersionKeeperTest, AnUnverifiedNodeIsRecordedThroughRelaysAndTerms) {
   ASSERT_TRUE(DecodeRenewBundle(EncodeRenewBundle(relay.Take(now + kSecond)), bundle));
   keeper.Received(now, bundle);
   EXPECT_TRUE(Pass());
-  keeper = VersionKeeper(now, NodeId(1), Term(2));
+  keeper = VersionKeeper(NodeId(1), Term(2));
   EXPECT_TRUE(Pass());
   EXPECT_EQ(applied.unverified, std::set<NodeId>{NodeId(4)});
   ReportAll(3, 3, 3);
@@ -195,36 +184,14 @@ TEST_F(VersionKeeperTest, ARestartAmongThousandsOfProxiesLogsAFewBytes) {
   EXPECT_EQ(applied.nodes.size(), 5000U);
   EXPECT_FALSE(applied.Find(NodeId(4)));
   EXPECT_FALSE(Pass());
-  keeper = VersionKeeper(now, NodeId(1), Term(2));
+  keeper = VersionKeeper(NodeId(1), Term(2));
   EXPECT_TRUE(Pass() && last.complete);
-  EXPECT_EQ(applied.Current(), kOwnVersion);
-}
-
-TEST_F(VersionKeeperTest, RecordsAreCompleteUntilTheLastOlderStoreHasBeenUpgraded) {
-  ReportAllCurrent();
-  EXPECT_TRUE(Join(NodeRole::kLearner, kFleetVersion - 1));
-  EXPECT_TRUE(Join(NodeRole::kProxy, kOwnVersion));
-  Report(5, kOwnVersion);
-  EXPECT_TRUE(Pass(/*commit=*/false));
-  EXPECT_TRUE(Pass() && last.complete);
-  EXPECT_FALSE(Join(NodeRole::kProxy, kOwnVersion));
-  Report(2, kFleetVersion - 1);  // a rollback without a downgrade
-  EXPECT_TRUE(Pass() && last.complete);
-}
-
-TEST_F(VersionKeeperTest, AnOlderProxyCausesOneCompleteRecord) {
-  ReportAllCurrent();
-  EXPECT_TRUE(Join(NodeRole::kProxy, kFleetVersion - 1));
-  EXPECT_FALSE(Join(NodeRole::kProxy, kOwnVersion));
-  EXPECT_EQ(applied.Current(), kFleetVersion - 1);
-  Report(5, kOwnVersion);
-  EXPECT_TRUE(Pass() && !last.complete);
   EXPECT_EQ(applied.Current(), kOwnVersion);
 }
 
 TEST_F(VersionKeeperTest, ADowngradeOrAHigherStorageVersionNeedsCompleteRecords) {
   ReportAllCurrent();
-  keeper.SetDowngrade(kFleetVersion - 1);
+  keeper.SetDowngrade(kPreviousVersion);
   EXPECT_TRUE(Pass() && last.complete);
   EXPECT_TRUE(Join(NodeRole::kProxy, kOwnVersion));
   keeper.SetDowngrade(0);
@@ -260,7 +227,7 @@ TEST_F(VersionKeeperTest, TheReportOfANodeThatNeverRegistersExpires) {
   EXPECT_EQ(applied.Find(NodeId(5)), NodeVersion());
 }
 
-TEST(VersionDelta, HasFixedBytesThatOlderReleasesApplyAsANoOp) {
+TEST(VersionDelta, HasFixedBytesThatLeaveTheRegistryUnchanged) {
   const VersionDelta delta{{NodeId(1), NodeVersion{16, true}}, {NodeId(2), std::nullopt}};
   const std::string payload = EncodeVersionDelta(delta);
   EXPECT_EQ(payload, EncodeRegistryChange(RegistryExpire{NodeId(0), 1}) +

@@ -49,8 +49,7 @@ bool DecodeWatchEvents(std::string_view payload, mvcc::EncodedEvents& out);
 struct WatchCanceledFrame {
   Revision compact_revision = 0;
   std::string_view reason{};  // has no NUL
-  Revision oversized =
-      0;  // the revision that was too large; 0: another cause, or a release before 0.9
+  Revision oversized = 0;     // the revision that was too large; 0: another cause
 };
 std::string EncodeWatchCanceled(const WatchCanceledFrame& frame);
 bool DecodeWatchCanceled(std::string_view payload, WatchCanceledFrame& out);
@@ -66,7 +65,7 @@ struct WatermarkFrame {
 std::string EncodeWatermark(const WatermarkFrame& frame);
 bool DecodeWatermark(std::string_view payload, WatermarkFrame& out);
 
-// kCredit. From 0.10 on, a credit of 0 on any stream asks for the next watermarks without delay.
+// kCredit. A credit of 0 on any stream asks for the next watermarks without delay.
 std::string EncodeCredit(std::uint32_t bytes);
 bool DecodeCredit(std::string_view payload, std::uint32_t& bytes);
 

@@ -39,8 +39,7 @@ export function percentile(buckets, quantile) {
   return null;
 }
 
-// What one process did per second between two samples, by its own clock. Counters that are missing,
-// as in the report of a node of an older release, count as zero.
+// What one process did per second between two samples, by its own clock. Missing counters count as zero.
 export function rates(before, after) {
   const elapsedUs = after.clock_us - before.clock_us;
   const rate = (from, to) => Math.max((to ?? 0) - (from ?? 0), 0) * 1e6 / elapsedUs;
