@@ -12,7 +12,7 @@ import harness
 from cluster.gateway import b64
 from support import space, stubs
 from support.operations import hashes
-from support.space import MIB, PATIENCE_S, wait
+from support.space import PATIENCE_S, wait
 
 LIMIT_MIB = int(sys.argv.pop(1)) if len(sys.argv) > 1 else 192
 LIMIT = f"--memory-limit={LIMIT_MIB}MiB"
