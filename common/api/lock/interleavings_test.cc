@@ -394,6 +394,47 @@ TEST(Bid, ARepeatedCampaignSetsItsValueAndALockKeepsIt) {
   EXPECT_EQ(store.Get(kKey), (Kv{kKey, "b", 2, 4, 3, kLease}));
 }
 
+// Returns the number of requests. The holder puts its key after each of the first `puts`.
+int Drive(Release release, Store& store, int puts) {
+  int requests = 0;
+  for (; release.state().step != Release::Step::kDone && requests < 10; ++requests) {
+    const StepRequest request = release.request();
+    EXPECT_FALSE(OnlyReads(request.method, request.bytes)) << "it would wait for the local store";
+    EXPECT_TRUE(release.Take(store.Serve(request).value_or("")).ok());
+    if (requests < puts && store.Holds(kKey)) store.Apply(mvcc::PutOp{kKey, kProclaimed, kLease});
+  }
+  return requests;
+}
+
+TEST(Release, TakesAtMostThreeWritesBesideTheHoldersPuts) {
+  for (const bool resigns : {false, true}) {
+    for (const int puts : {0, 1, 10}) {
+      Store store;
+      store.Apply(mvcc::PutOp{kKey, "", kLease});
+      const auto created = resigns ? std::optional(store.revision()) : std::nullopt;
+      EXPECT_EQ(Drive(Release(kKey, created), store, puts), puts == 0 ? 2 : 3);
+      EXPECT_FALSE(store.Holds(kKey));
+      EXPECT_EQ(Drive(Release(kKey, created), store, 0), 1);
+    }
+  }
+}
+
+TEST(Release, SparesAKeyThatWasCreatedAgain) {
+  for (int steps = 0; steps < 3; ++steps) {
+    Store store;
+    store.Apply(mvcc::PutOp{kKey, "", kLease});
+    Release resign(kKey, store.revision());
+    for (int i = 0; i < steps; ++i) {
+      ASSERT_TRUE(resign.Take(store.Serve(resign.request()).value_or("")).ok());
+      store.Apply(mvcc::PutOp{kKey, kProclaimed, kLease});
+    }
+    store.Apply(mvcc::DeleteOp{mvcc::KeyRange::FromWire(kKey, "")});
+    store.Apply(mvcc::PutOp{kKey, "", kLease});
+    EXPECT_EQ(Drive(resign, store, 0), 1);
+    EXPECT_TRUE(store.Holds(kKey));
+  }
+}
+
 TEST(Bid, ALateFirstCallLeavesAWaitingRetryAlone) {
   Store store;
   Bid rival("n", kRivalLease, std::nullopt);

@@ -1,51 +1,51 @@
 #include "common/api/lock/release.h"
 
 #include "common/api/wire/parse.h"
+#include "common/base/mutant.h"
 
 namespace coppice::api {
 
 StepRequest Release::request() const {
-  const etcdserverpb::RangeRequest read = RevisionsOf(state_.key);
-  if (state_.step == Step::kRead) return {Method::kRange, read.SerializeAsString()};
   etcdserverpb::DeleteRangeRequest erase;
   erase.set_key(state_.key);
-  if (!state_.created) return {Method::kDeleteRange, erase.SerializeAsString()};
+  if (state_.step == Step::kDeleteBlindly) return {Method::kDeleteRange, erase.SerializeAsString()};
+  // The probe deletes the key only if it is absent. That changes nothing, but makes it a write.
+  const bool probes = state_.step == Step::kProbe;
   etcdserverpb::TxnRequest txn;
-  RequireCreatedAt(txn, state_.key, *state_.created);
-  if (state_.modified != 0) RequireModifiedAt(txn, state_.key, state_.modified);
+  RequireCreatedAt(txn, state_.key, probes ? 0 : state_.created.value_or(0));
+  if (state_.step == Step::kDeleteUnchanged) RequireModifiedAt(txn, state_.key, state_.modified);
   *txn.add_success()->mutable_request_delete_range() = erase;
-  *txn.add_failure()->mutable_request_range() = read;
+  *txn.add_failure()->mutable_request_range() = RevisionsOf(state_.key);
+  if (COPPICE_MUTANT(kReleaseReadsLocally) && probes) *txn.mutable_success() = txn.failure();
   return {Method::kTxn, txn.SerializeAsString()};
 }
 
 Status Release::Take(std::string_view response) {
-  if (state_.step == Step::kRead) {
-    etcdserverpb::RangeResponse range;
-    COPPICE_RETURN_IF_ERROR(ParseMessage(response, range));
-    if (!state_.created) state_.created = range.kvs().empty() ? 0 : range.kvs(0).create_revision();
-    state_.modified = ModRevisionIn(range);
-    state_.step = Step::kDelete;  // also if the key is gone, to check the right to write
-    return OkStatus();
-  }
-  state_.modified = 0;
-  if (state_.created) {
-    etcdserverpb::TxnResponse txn;
-    COPPICE_RETURN_IF_ERROR(ParseMessage(response, txn));
-    if (txn.responses_size() != 1) return Malformed("etcdserverpb.TxnResponse");
-    header_ = txn.header();
-    if (!txn.succeeded()) state_.modified = ModRevisionIn(txn.responses(0).response_range());
-  } else {
+  const Step taken = std::exchange(state_.step, Step::kDone);
+  if (taken == Step::kDeleteBlindly) {
     etcdserverpb::DeleteRangeResponse erased;
     COPPICE_RETURN_IF_ERROR(ParseMessage(response, erased));
     header_ = erased.header();
+    return OkStatus();
   }
-  if (state_.modified == 0) state_.step = Step::kDone;
+  etcdserverpb::TxnResponse txn;
+  COPPICE_RETURN_IF_ERROR(ParseMessage(response, txn));
+  if (txn.responses_size() != 1) return Malformed("etcdserverpb.TxnResponse");
+  header_ = txn.header();
+  const auto& found = txn.responses(0).response_range().kvs();
+  if (found.empty()) return OkStatus();  // it is deleted, or was gone
+  if (!state_.created) state_.created = found[0].create_revision();
+  if (state_.created != found[0].create_revision()) return OkStatus();
+  state_.modified = found[0].mod_revision();
+  state_.step = taken == Step::kProbe ? Step::kDeleteUnchanged : Step::kDeleteUpdated;
   return OkStatus();
 }
 
-Revision Release::ModRevisionIn(const etcdserverpb::RangeResponse& range) const {
-  const bool exists = !range.kvs().empty() && range.kvs(0).create_revision() == state_.created;
-  return exists ? range.kvs(0).mod_revision() : 0;
+// As in etcd, Unlock needs only the right to write.
+bool Release::TakeRefusal() {
+  if (state_.step != Step::kProbe || state_.created) return false;
+  state_.step = Step::kDeleteBlindly;
+  return true;
 }
 
 }  // namespace coppice::api

@@ -39,10 +39,7 @@ void Releaser::OnTurn(Time now) {
 void Releaser::OnAnswer(const Status& status, std::string_view response) {
   asking_ = false;
   if (call_ == nullptr) return delete this;
-  if (release_.state().step == Release::Step::kRead && !status.ok() && !IsTransient(status)) {
-    release_.SkipRead();
-    return turns_.Now();
-  }
+  if (!status.ok() && IsAuthRefusal(status) && release_.TakeRefusal()) return turns_.Now();
   const Status taken = status.ok() ? release_.Take(response) : status;
   if (!taken.ok()) return call_->Finish(LockStatusOf(taken));
   if (release_.state().step != Release::Step::kDone) return turns_.Now();
