@@ -16,11 +16,10 @@ using ::testing::ElementsAre;
 
 struct NewcomerQueueTest : ::testing::Test {
   // An item whose client has left is negative.
-  std::vector<int> Pop(Time now, int count) {
+  std::vector<int> Pop(int count) {
     std::vector<int> items;
     for (int i = 0; i < count; ++i) {
-      const auto [item, awaited] =
-          queue.Pop(now, [this](int each) { return !left.contains(each); });
+      const auto [item, awaited] = queue.Pop([this](int each) { return !left.contains(each); });
       items.push_back(awaited ? item : -item);
     }
     return items;
@@ -30,49 +29,51 @@ struct NewcomerQueueTest : ::testing::Test {
   std::set<int> left;
 };
 
-TEST_F(NewcomerQueueTest, PatientClientsAreServedInOrderHoweverLongTheyWait) {
-  for (int i = 1; i <= 3; ++i) queue.Push(i * kSecond, {}, i);
-  EXPECT_THAT(Pop(60 * kSecond, 3), ElementsAre(1, 2, 3));
+TEST_F(NewcomerQueueTest, OnlyADropLetsTheNewestPassAndOnlyOnce) {
+  for (int i = 1; i <= 9; ++i) queue.Push({}, i);
+  left = {3, 4};
+  EXPECT_THAT(Pop(9), ElementsAre(1, 2, -3, -4, 5, 9, 6, 7, 8));
 }
 
-TEST_F(NewcomerQueueTest, AClientThatLeavesAtOnceChangesNothing) {
-  for (int i = 1; i <= 3; ++i) queue.Push(0, {}, i);
-  left = {1};
-  EXPECT_THAT(Pop(kSecond - 1, 3), ElementsAre(-1, 2, 3));
-}
-
-TEST_F(NewcomerQueueTest, OnceAClientGivesUpTheOlderHalfGoesLastUntilTheQueueIsEmpty) {
-  for (int i = 1; i <= 6; ++i) queue.Push(i * kSecond, {}, i);
-  left = {1, 2};
-  EXPECT_THAT(Pop(7 * kSecond, 6), ElementsAre(-1, -2, 5, 6, 4, 3));
-  for (int i = 7; i <= 8; ++i) queue.Push(i * kSecond, {}, i);
-  EXPECT_THAT(Pop(60 * kSecond, 2), ElementsAre(7, 8));
+TEST_F(NewcomerQueueTest, ClientsThatLeaveCannotKeepTheHeadWaiting) {
+  for (int i = 1; i <= 6; ++i) queue.Push({}, i);
+  left = {1, 6};
+  EXPECT_THAT(Pop(6), ElementsAre(-1, 2, -6, 3, 4, 5));
 }
 
 TEST_F(NewcomerQueueTest, AFloodDelaysAndDisplacesOnlyItself) {
-  for (int i = 1; i <= 100; ++i) queue.Push(0, {1}, i);
-  queue.Push(0, {2}, 777);
+  for (int i = 1; i <= 100; ++i) queue.Push({1}, i);
+  queue.Push({2}, 777);
   EXPECT_EQ(queue.Evict(100), 100);
   EXPECT_EQ(queue.Evict(100), std::nullopt);
-  EXPECT_THAT(Pop(0, 2), ElementsAre(1, 777));
+  EXPECT_THAT(Pop(2), ElementsAre(1, 777));
 }
 
-// Work takes 10 ms and clients wait 5 s. In order of arrival, each would leave during its work.
-TEST_F(NewcomerQueueTest, UnderLastingOverloadNearlyAllWorkIsOfUse) {
+// Five times as many clients arrive as are served. In order of arrival alone, each impatient one
+// would leave during its work. With the newest first, no patient one would be served.
+TEST_F(NewcomerQueueTest, UnderLastingOverloadPatientClientsAndNewOnesAreServed) {
   constexpr Micros kWork = 10 * kMillisecond;
   constexpr Micros kPatience = 5 * kSecond;
   constexpr int kSteps = 10'000;
-  NewcomerQueue<Time> arrivals;
+  struct Arrival {
+    Time at;
+    bool patient;
+  };
+  NewcomerQueue<Arrival> arrivals;
   int of_use = 0;
+  std::set<Time> patient;
   for (Time now = 0; now < kSteps * kWork; now += kWork) {
-    for (int i = 0; i < 2; ++i) arrivals.Push(now, {}, now);
-    const auto waits = [now](Time since) { return now - since < kPatience; };
-    auto next = arrivals.Pop(now, waits);
-    while (!next.awaited) next = arrivals.Pop(now, waits);
-    of_use += now + kWork - next.item < kPatience ? 1 : 0;
+    if (now % kSecond == 0) arrivals.Push({}, {*patient.insert(now).first, true});
+    for (int i = 0; i < 5; ++i) arrivals.Push({}, {now, false});
+    const auto waits = [now](Arrival each) { return each.patient || now - each.at < kPatience; };
+    auto next = arrivals.Pop(waits);
+    while (!next.awaited) next = arrivals.Pop(waits);
+    if (next.item.patient) patient.erase(next.item.at);
+    of_use += next.item.patient || now + kWork - next.item.at < kPatience ? 1 : 0;
+    ASSERT_TRUE(patient.empty() || now - *patient.begin() <= kPatience + 2 * kWork) << now;
   }
-  EXPECT_GT(of_use, kSteps * 99 / 100);
-  EXPECT_LE(arrivals.size(), 2U * kPatience / kWork);
+  EXPECT_GT(of_use, kSteps / 2);
+  EXPECT_LE(arrivals.size(), 5U * (kPatience / kWork + 2));
 }
 
 struct NewcomerWorkTest : ::testing::Test, Clock {

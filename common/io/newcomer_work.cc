@@ -32,7 +32,7 @@ void NewcomerWork::AddMetrics(metrics::Registry& registry, std::string_view name
 }
 
 void NewcomerWork::Add(const Flow& flow, std::unique_ptr<Job> job) {
-  queue_.Push(turns_.loop().now(), flow, std::move(job));
+  queue_.Push(flow, std::move(job));
   if (const auto evicted = queue_.Evict(waiting_max_)) (*evicted)->Drop();
   turns_.Now();
 }
@@ -57,7 +57,7 @@ void NewcomerWork::OnTurn(Time now) {
     if (!continued_.empty()) {
       Assign(std::move(continued_.front()));
       continued_.pop_front();
-    } else if (auto [job, awaited] = queue_.Pop(now, is_awaited); awaited) {
+    } else if (auto [job, awaited] = queue_.Pop(is_awaited); awaited) {
       Assign(std::move(job));
     } else {
       ++abandoned_;
