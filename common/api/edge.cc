@@ -30,8 +30,7 @@ void MakeOwnershipReadLinearizable(Request& request) {
 
 // Clients' own recipes release a lock or resign with DeleteRange or Txn.
 bool MayCleanUp(Method method) {
-  return method == Method::kLeaseRevoke || method == Method::kUnlock || method == Method::kResign ||
-         method == Method::kDeleteRange || method == Method::kTxn;
+  return method == Method::kLeaseRevoke || method == Method::kDeleteRange || method == Method::kTxn;
 }
 
 }  // namespace

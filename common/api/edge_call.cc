@@ -15,6 +15,7 @@
 #include "common/api/wire/parse.h"
 #include "common/base/check.h"
 #include "common/base/flatten.h"
+#include "common/base/mutant.h"
 
 namespace coppice::api {
 namespace {
@@ -172,9 +173,8 @@ COPPICE_FLATTEN PendingCall::~PendingCall() {
   if (call_ != nullptr) PendingCall::Fail(ToStatus(EtcdError::kStopped));
 }
 
-// A client that exits often cannot wait for its revocation, and a late one harms nobody.
-bool PendingCall::OutlivesCall() const {
-  return method_ == Method::kLeaseRevoke && loop_.now() < arrived_ + kDefaultTimeout;
+bool PendingCall::IsAwaited() const {
+  return call_ != nullptr || (outlives_call_ && loop_.now() < arrived_ + kDefaultTimeout);
 }
 
 // The call, for its one answer; null if it is over.
@@ -253,7 +253,10 @@ void PendingCall::Parts(std::uint64_t total, std::unique_ptr<PartSource> source)
   sender->Send(*call);
 }
 
+// A client that exits often cannot wait for its revocation. One that stays may grant the ID again.
 void PendingCall::OnDone() {
+  outlives_call_ = method_ == Method::kLeaseRevoke &&
+                   (call_->ConnectionClosed() || COPPICE_MUTANT(kStartCanceledCall));
   PendingCalls::Remove(*this);
   call_ = nullptr;
 }

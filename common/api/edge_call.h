@@ -83,7 +83,7 @@ class PendingCall : public Replier,
   void Fail(const Status& status) override;
   void FailNotProposed(const Status& status) override;
   void Parts(std::uint64_t total, std::unique_ptr<PartSource> source) override;
-  bool IsAwaited() const override { return call_ != nullptr || OutlivesCall(); }
+  bool IsAwaited() const override;
   bool MayDelay(bool refused) const override {
     return call_ == nullptr || call_->MayDelay(refused);
   }
@@ -101,7 +101,6 @@ class PendingCall : public Replier,
   static PendingCall& From(PendingCalls::Link& link) { return static_cast<PendingCall&>(link); }
 
  private:
-  bool OutlivesCall() const;
   rpc::Call* Take();
   void Count(StatusCode code, const Served* served);
 
@@ -114,6 +113,7 @@ class PendingCall : public Replier,
   Time due_ = kNever;
   const Method method_;
   const bool trailers_;
+  bool outlives_call_ = false;
   std::string_view bytes_;  // the request's
   std::string large_;
   Charge held_;  // for `large_` and the copies that the node makes

@@ -27,6 +27,7 @@ class OwnReplier final : public Replier {
   OwnReplier(const OwnReplier&) = delete;
   OwnReplier& operator=(const OwnReplier&) = delete;
 
+  bool IsAwaited() const override { return !answered_ && answers_.IsAwaited(); }
   bool Postpone(std::uint64_t bytes) override {
     answered_ = answers_.Postpone(bytes);
     return answered_;

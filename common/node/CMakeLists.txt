@@ -77,6 +77,7 @@ coppice_library(node
 coppice_test(node_test
   SOURCES
     access_control_test.cc
+    cancellation_test.cc
     condition_test.cc
     core/compaction_hasher_test.cc
     core/enrollment_test.cc

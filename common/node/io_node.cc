@@ -37,6 +37,13 @@ bool HasLeaderFor(const api::Request& request, const Facts& facts) {
          (info != nullptr && info->writes && !api::OnlyReads(request.method, request.bytes));
 }
 
+// These take effect without a read round or StateAccess::Write, which drop a canceled request.
+bool ActsOnTheCore(api::Method method) {
+  using enum api::Method;
+  return (method >= kMemberAdd && method <= kMemberPromote) || method == kMoveLeader ||
+         method == kDefragment;
+}
+
 }  // namespace
 
 IoNode::IoNode(io::Loop& loop, const Options& options, mvcc::Store& store, CorePort& core,
@@ -77,6 +84,13 @@ IoNode::IoNode(io::Loop& loop, const Options& options, mvcc::Store& store, CoreP
 }
 
 void IoNode::Serve(const api::Request& request, std::unique_ptr<api::Replier> replier) {
+  if (!ActsOnTheCore(request.method)) return Dispatch(request, std::move(replier));
+  state_.StartUnlessCanceled(std::move(replier), [this, request](std::unique_ptr<api::Replier> to) {
+    Dispatch(request, std::move(to));
+  });
+}
+
+void IoNode::Dispatch(const api::Request& request, std::unique_ptr<api::Replier> replier) {
   if (state_.authenticator().Intercept(request, replier)) return;
   if (request.consistency.require_leader && !HasLeaderFor(request, *state_.facts())) {
     return replier->Fail(api::ToStatus(api::EtcdError::kNoLeader));

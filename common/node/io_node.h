@@ -62,6 +62,8 @@ class IoNode final : public api::Node {
   }
 
  private:
+  void Dispatch(const api::Request& request, std::unique_ptr<api::Replier> replier);
+
   StateAccess state_;
   KvService kv_;
   LeaseService leases_;

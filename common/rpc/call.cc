@@ -59,6 +59,10 @@ std::uint64_t ServerCall::delivered_bytes() const {
   return session_->delivered_bytes();
 }
 
+bool ServerCall::ConnectionClosed() const {
+  return session_->ConnectionClosed();
+}
+
 bool ServerCall::NeedsWholeMessages() const {
   return session_->peer_kind() == PeerKind::kProxiedGo;
 }

@@ -61,6 +61,7 @@ class ServerConnection final : public Socket::User,
   std::size_t unsent_bytes() const override { return socket_->unsent_bytes(); }
   std::uint64_t delivered_bytes() const override { return socket_->delivered_bytes(); }
   Charge Hold(std::size_t bytes) override { return {account_, bytes}; }
+  bool PeerHasClosed() const override { return socket_->stream().PeerHasClosed(); }
   bool encrypted() const override { return socket_->stream().filter() != nullptr; }
   std::string_view common_name() const override {
     return encrypted() ? socket_->stream().filter()->peer_name() : std::string_view();

@@ -140,6 +140,7 @@ ServerSession::ServerSession(ServerCore& core, Host& host, int listener,
 }
 
 bool ServerSession::EndCalls(int& calls_left) {
+  Abandon();
   for (; calls_ != nullptr && calls_left > 0; --calls_left) {
     ServerCall& call = *calls_;
     Unlink(call);

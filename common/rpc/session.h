@@ -29,6 +29,7 @@ class ServerSession {
     virtual void WakeFlush() = 0;  // Produce has something to say at the end of this turn
     virtual io::Origin origin() const { return {}; }             // the client
     virtual std::uint64_t delivered_bytes() const { return 0; }  // as Call's
+    virtual bool PeerHasClosed() const { return false; }         // even behind unread input
     virtual bool encrypted() const { return false; }
     virtual std::string_view common_name() const { return {}; }  // as Call's
     virtual Micros round_trip() const { return 0; }              // 0: unknown
@@ -80,6 +81,7 @@ class ServerSession {
   // The client has closed the connection, so only those of its further calls start that clean up.
   void Abandon() { abandoned_ = true; }
   bool abandoned() const { return abandoned_; }
+  bool ConnectionClosed() const { return abandoned_ || host_.PeerHasClosed(); }
   // Whether a call of a MethodSpec::keeps_alive method is open.
   bool keeps_alive() const { return keep_alives_ > 0; }
   void CountKeepAlives(int change) { keep_alives_ += change; }

@@ -8,12 +8,13 @@ import base64
 import contextlib
 import itertools
 import signal
+import threading
 
 import grpc
 
 import harness
 from cluster.gateway import b64
-from support import stubs
+from support import failpoints, stubs
 from support.auth_client import Client, expect, prefix, to_json
 from support.relayed import relayed
 
@@ -69,6 +70,10 @@ def succeeds_within(timeout_s, client, rpc, **request):
     except grpc.RpcError:
         return False
     return True
+
+
+def release_of(rpc, won):
+    return ("Unlock", {"key": won["key"]}) if rpc == "Lock" else ("Resign", {"leader": won["leader"]})
 
 
 def a_late_first_call_spares_the_holder(scene, rpc):
@@ -137,12 +142,61 @@ def a_waiter_without_a_lease_leaves_none_behind(scene, rpc):
 
 
 def a_late_release_spares_the_next_acquisition(scene, rpc):
-    won = scene.voter.call(rpc, **scene.contend)
-    release, request = ("Unlock", {"key": won["key"]}) if rpc == "Lock" else ("Resign", {"leader": won["leader"]})
+    release, request = release_of(rpc, scene.voter.call(rpc, **scene.contend))
     with scene.late(release, **request):
         scene.voter.call(rpc, **scene.contend)
         held, = scene.queue()
     scene.expect_held(held)
+
+
+def a_release_does_not_wait_for_a_slow_store(scene, rpc):
+    """The learner's store applies nothing, but the learner forwards writes."""
+    release, request = release_of(rpc, scene.voter.call(rpc, **scene.contend))
+    failpoints.arm(scene.cluster, scene.node, "apply.before delay=4000")
+    try:
+        scene.other.put(b"slow")
+        assert succeeds_within(2, scene.other, release, **request), "the release has waited for the store"
+    finally:
+        failpoints.arm(scene.cluster, scene.node, "")
+    expect(scene.queue(), [])
+
+
+def a_release_ends_beside_the_holders_puts(scene, rpc):
+    release, request = release_of(rpc, scene.voter.call(rpc, **scene.contend))
+    key = scene.name + b"/%x" % int(scene.lease)
+    over = threading.Event()
+
+    def update():
+        while not over.is_set():
+            scene.voter.status("Put", key=key, ignore_lease=True)  # which does not create the key
+
+    updater = threading.Thread(target=update)
+    scene.network.delay("v1", scene.node, 0.1)
+    updater.start()
+    try:
+        assert succeeds_within(5, scene.other, release, **request), "the release has starved"
+    finally:
+        over.set()
+        updater.join()
+        scene.network.heal()
+    expect(scene.queue(), [])
+
+
+def a_late_revocation_spares_the_next_lease_with_its_id(scene):
+    with scene.late("LeaseRevoke", ID=scene.lease):
+        scene.voter.call("LeaseRevoke", ID=scene.lease)
+        scene.voter.call("LeaseGrant", ID=scene.lease, TTL=600)
+        scene.voter.call("Lock", **scene.contend)
+        held, = scene.queue()
+    scene.expect_held(held)
+
+
+def late_writes_spare_a_proclamation(scene):
+    leader = scene.voter.call("Campaign", **scene.contend, value=b"first")["leader"]
+    for rpc, request in (("Proclaim", {"leader": leader}), ("Put", {"key": base64.b64decode(leader["key"])})):
+        with scene.late(rpc, **request, value=b"late"):
+            pass
+        expect([kv["value"] for kv in scene.queue()], [b64("first")], rpc)
 
 
 def a_late_campaign_spares_a_proclamation(scene):
@@ -202,12 +256,21 @@ def main():
         for node, rpc in (("p1", "Lock"), ("l1", "Campaign")):
             for case in (a_late_first_call_spares_the_holder, a_late_first_call_spares_a_waiting_retry,
                          a_holder_repeats_its_call_with_short_deadlines, a_waiter_leaves_after_its_retry_gives_up_too,
-                         a_waiter_without_a_lease_leaves_none_behind, a_late_release_spares_the_next_acquisition):
+                         a_waiter_without_a_lease_leaves_none_behind, a_late_release_spares_the_next_acquisition,
+                         a_release_ends_beside_the_holders_puts):
                 check(case, node, rpc)
             check(a_late_campaign_spares_a_proclamation, node)
             check(a_distant_observer_gets_every_value, node)
+            check(a_late_revocation_spares_the_next_lease_with_its_id, node)
+            check(late_writes_spare_a_proclamation, node)
+        check(late_writes_spare_a_proclamation, "v1")
         check(an_observer_that_stops_reading_resumes_from_history, "l1")
         check(a_first_call_that_created_the_key_spares_the_holder, "l1", "Lock")
+    with harness.coppice(1, 1, 0, {"learner": ["--write-pipeline=always"]}, started=["v1"], ready=False) as cluster:
+        cluster.stop(["v1"])
+        failpoints.start_all(cluster)
+        for rpc in ("Lock", "Campaign"):
+            check(a_release_does_not_wait_for_a_slow_store, "l1", rpc)
     return results.close()
 
 

@@ -9,6 +9,8 @@ import signal
 import socket
 import ssl
 import sys
+import threading
+import time
 
 import harness
 from cluster import gateway
@@ -40,9 +42,9 @@ def call(cluster, method, body):
     return reply.json()
 
 
-def callers(cluster, sockets, count):
-    """Connections to the proxy that have each finished a call."""
-    made = [sockets.enter_context(contextlib.closing(http2.Caller(cluster.node("p1").client))) for _ in range(count)]
+def callers(cluster, sockets, count, name="p1"):
+    """Connections that have each finished a call."""
+    made = [sockets.enter_context(contextlib.closing(http2.Caller(cluster.node(name).client))) for _ in range(count)]
     for caller in made:
         caller.connection.call(1, b"/etcdserverpb.KV/Range", http2.field(1, b"k"))
         eventually(lambda caller=caller: caller.listen(1), 20, 0)
@@ -104,6 +106,27 @@ def of_clients_that_have_left_only_a_revocation_runs():
         assert len(written) < len(writers) // 2, written
 
 
+def a_revocation_runs_if_the_connection_closes_behind_its_cancellation():
+    with voter_and_proxy() as (cluster, sockets):
+        for lease, name in enumerate(("p1", "v1"), 1):
+            call(cluster, "lease/grant", {"ID": lease, "TTL": 600})
+            revoker, = callers(cluster, sockets, 1, name)
+            cluster.signal(name, signal.SIGSTOP)
+            revoker.connection.call(3, b"/etcdserverpb.Lease/LeaseRevoke", bytes([0x08, lease]))
+            revoker.connection.send(http2.frame(http2.RST_STREAM, 0, 3, bytes([0, 0, 0, 8])))
+            revoker.socket.shutdown(socket.SHUT_WR)
+            cluster.signal(name, signal.SIGCONT)
+            eventually(lambda: not call(cluster, "lease/leases", {}).get("leases"), 30)
+
+
+def client_context(cluster):
+    files = dict(flag[2:].split("=", 1) for flag in cluster.client_flags())
+    context = ssl.create_default_context(cafile=files["cacert"])
+    context.verify_flags &= ~ssl.VERIFY_X509_STRICT
+    context.load_cert_chain(files["cert"], files["key"])
+    return context
+
+
 def client_hello(context):
     outgoing = ssl.MemoryBIO()
     with contextlib.suppress(ssl.SSLWantReadError):
@@ -113,10 +136,7 @@ def client_hello(context):
 
 def handshakes_queue_behind_established_clients_and_abandoned_ones_are_dropped():
     with voter_and_proxy(tls=True) as (cluster, sockets):
-        files = dict(flag[2:].split("=", 1) for flag in cluster.client_flags())
-        context = ssl.create_default_context(cafile=files["cacert"])
-        context.verify_flags &= ~ssl.VERIFY_X509_STRICT
-        context.load_cert_chain(files["cert"], files["key"])
+        context = client_context(cluster)
         host, port = cluster.node("p1").client.rsplit(":", 1)
 
         def read(connection):
@@ -146,11 +166,15 @@ def handshakes_queue_behind_established_clients_and_abandoned_ones_are_dropped()
         assert metric(cluster, "p1", "coppice_handshakes_abandoned_total") >= 250
 
 
+def enable_auth(cluster):
+    call(cluster, "auth/user/add", {"name": "root", "password": "secret"})
+    call(cluster, "auth/user/grant", {"user": "root", "role": "root"})
+    call(cluster, "auth/enable", {})
+
+
 def logins_queue_and_abandoned_ones_are_dropped():
     with voter_and_proxy() as (cluster, sockets):
-        call(cluster, "auth/user/add", {"name": "root", "password": "secret"})
-        call(cluster, "auth/user/grant", {"user": "root", "role": "root"})
-        call(cluster, "auth/enable", {})
+        enable_auth(cluster)
         failpoints.arm(cluster, "v1", "worker.passwords delay=1000")
         guesser = sockets.enter_context(contextlib.closing(http2.Connection(cluster.node("v1").client)))
         for i in range(200):
@@ -163,11 +187,74 @@ def logins_queue_and_abandoned_ones_are_dropped():
         eventually(lambda: metric(cluster, "v1", "coppice_logins_abandoned_total") >= 100)
 
 
+def post(connection, path, body):
+    """Returns whether the request succeeds within the connection's timeout."""
+    with contextlib.closing(connection), contextlib.suppress(OSError):
+        connection.request("POST", path, body)
+        return connection.getresponse().status == 200
+    return False
+
+
+@contextlib.contextmanager
+def impatient_crowd(attempt, size=100, timeout_s=1.5):
+    """Each client calls attempt(number, timeout_s) once per timeout, and they are spread evenly."""
+    over = threading.Event()
+
+    def repeat(number):
+        due = time.monotonic() + timeout_s * number / size
+        while not over.wait(due - time.monotonic()):
+            attempt(number, timeout_s)
+            due += timeout_s
+
+    crowd = [threading.Thread(target=repeat, args=(number,)) for number in range(size)]
+    for client in crowd:
+        client.start()
+    try:
+        yield
+    finally:
+        over.set()
+        for client in crowd:
+            client.join()
+
+
+def patient_logins_pass_an_impatient_crowd():
+    with voter_and_proxy() as (cluster, _):
+        enable_auth(cluster)
+
+        def login(password, timeout_s):
+            return post(http.client.HTTPConnection(cluster.node("v1").client, timeout=timeout_s),
+                        "/v3/auth/authenticate", '{"name":"root","password":"%s"}' % password)
+
+        failpoints.arm(cluster, "v1", "worker.passwords delay=400")
+        with impatient_crowd(lambda number, timeout_s: login(f"old{number}", timeout_s)):
+            eventually(lambda: metric(cluster, "v1", "coppice_logins_abandoned_total") >= 50, 30)
+            assert all(login("secret", 6) for _ in range(3))
+
+
+def patient_and_impatient_handshakes_both_succeed_under_overload():
+    with voter_and_proxy(tls=True) as (cluster, _):
+        context, port = client_context(cluster), cluster.node("p1").client
+        served = []
+
+        def read(timeout_s):
+            return post(http.client.HTTPSConnection(port, context=context, timeout=timeout_s), "/v3/kv/range",
+                        '{"key":"aw=="}')
+
+        failpoints.arm(cluster, "p1", "worker.handshakes delay=200")
+        with impatient_crowd(lambda _, timeout_s: served.append(read(timeout_s))):
+            eventually(lambda: metric(cluster, "p1", "coppice_handshakes_abandoned_total") >= 50, 30)
+            served.clear()
+            assert all(read(10) for _ in range(3))
+            eventually(lambda: sum(served) >= 3, 30)
+
+
 def main():
     results = harness.Results()
     results.each([a_keep_alive_passes_a_backlog_of_reads, of_clients_that_have_left_only_a_revocation_runs,
+                  a_revocation_runs_if_the_connection_closes_behind_its_cancellation,
                   handshakes_queue_behind_established_clients_and_abandoned_ones_are_dropped,
-                  logins_queue_and_abandoned_ones_are_dropped])
+                  logins_queue_and_abandoned_ones_are_dropped, patient_logins_pass_an_impatient_crowd,
+                  patient_and_impatient_handshakes_both_succeed_under_overload])
     return results.close()
 
 

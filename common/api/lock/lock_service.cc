@@ -221,6 +221,7 @@ class LockService::Exchange final : public StreamHandler {
     Waiting(rpc::Call& its_call, const Translation& its_translation, std::size_t its_prefix_bytes)
         : call(&its_call), translation(its_translation), prefix_bytes(its_prefix_bytes) {}
 
+    bool IsAwaited() const override { return call != nullptr; }
     void OnAnswer(const Status& status, std::string_view response) override {
       std::string out;
       const Status done = status.ok() ? translation.answer(response, prefix_bytes, out) : status;

@@ -22,6 +22,7 @@ class Releaser final : private OwnAnswers, private io::TurnTask {
  private:
   ~Releaser() = default;
   void OnTurn(Time now) override;
+  bool IsAwaited() const override { return call_ != nullptr; }
   void OnAnswer(const Status& status, std::string_view response) override;
 
   Arena& arena_;

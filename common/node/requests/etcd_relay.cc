@@ -117,9 +117,13 @@ void EtcdRelay::Pass(const api::Request& request, std::unique_ptr<api::Replier> 
   if (!state_.facts()->is_leader) return state_.Forward(request, std::move(replier));
   StatusOr<std::string> bytes = CanonicalRequest(request);
   if (!bytes.ok()) return replier->Fail(bytes.status());
-  questions_.push_back({index_, pending_.Add({std::move(replier), request, std::move(then)}),
-                        request.method, *std::move(bytes), request.deadline});
-  turns_.Now();
+  auto ask = [this, request, then = std::move(then),
+              bytes = *std::move(bytes)](std::unique_ptr<api::Replier> to) mutable {
+    questions_.push_back({index_, pending_.Add({std::move(to), request, std::move(then)}),
+                          request.method, std::move(bytes), request.deadline});
+    turns_.Now();
+  };
+  state_.StartUnlessCanceled(std::move(replier), std::move(ask));
 }
 
 void EtcdRelay::PassIfPermitted(const api::Request& request, std::unique_ptr<api::Replier> replier,

@@ -126,7 +126,6 @@ void StateAccess::Write(const api::Request& request, const mvcc::Command& comman
     return replier->FailNotProposed(status);
   }
   if (!facts_->is_leader) return Forward(request, std::move(replier));
-  if (!replier->IsAwaited()) return replier->Fail(api::ToStatus(api::EtcdError::kCanceled));
   const mvcc::ReadView& newest = view();
   const mvcc::Error refusal =
       AccessOf(newest, request).CheckCommand(command, mvcc::LeaseKeysOf(newest));
@@ -182,8 +181,18 @@ bool StateAccess::HasRoom(std::uint64_t result_bytes) const {
          result_bytes <= options_.memory->left() / 8;
 }
 
+void StateAccess::StartUnlessCanceled(std::unique_ptr<api::Replier> replier, Start start) {
+  starting_.emplace_back(std::move(replier), std::move(start));
+  turns_.Now();
+}
+
 void StateAccess::Forward(const api::Request& request, std::unique_ptr<api::Replier> replier) {
-  if (!replier->IsAwaited()) return replier->Fail(api::ToStatus(api::EtcdError::kCanceled));
+  StartUnlessCanceled(std::move(replier), [this, request](std::unique_ptr<api::Replier> to) {
+    SendToLeader(request, std::move(to));
+  });
+}
+
+void StateAccess::SendToLeader(const api::Request& request, std::unique_ptr<api::Replier> replier) {
   if (request.hops > kHopsMax) {
     return replier->FailNotProposed(api::ToStatus(api::EtcdError::kNoLeader));
   }
@@ -275,9 +284,23 @@ void StateAccess::Park(const api::Request& request, std::unique_ptr<api::Replier
   turns_.Now();
 }
 
+void StateAccess::ProposeAwaited() {
+  std::vector<WriteIntent> intents = std::exchange(intents_, {});
+  std::erase_if(intents, [this](const WriteIntent& intent) {
+    if (writes_.Find(intent.token)->replier->IsAwaited()) return false;
+    writes_.Take(intent.token).replier->Fail(api::ToStatus(api::EtcdError::kCanceled));
+    return true;
+  });
+  if (!intents.empty()) core_.Propose(options_.index, std::move(intents));
+}
+
 void StateAccess::OnTurn(Time now) {
+  for (auto& [replier, start] : std::exchange(starting_, {})) {
+    replier->IsAwaited() ? start(std::move(replier))
+                         : replier->Fail(api::ToStatus(api::EtcdError::kCanceled));
+  }
   reads_.OnTurn(COPPICE_MUTANT(kAdmitByEarlierClock) ? loop_.wake_time() : now);
-  if (!intents_.empty()) core_.Propose(options_.index, std::exchange(intents_, {}));
+  if (!intents_.empty()) ProposeAwaited();
   if (now >= work_at_) WorkOff(now);
   work_at_ = NextWork(now);
   turns_.At(std::min(work_at_, reads_.NextDeadline()));

@@ -63,6 +63,10 @@ class StateAccess final : private io::TurnTask {
   void Write(const api::Request& request, const mvcc::Command& command, EncodeResult encode,
              std::unique_ptr<api::Replier> replier);
   void Forward(const api::Request& request, std::unique_ptr<api::Replier> replier);
+  // Calls `start` at the end of the turn, unless the request is canceled by then. A node that was
+  // paused reads a request and its cancellation in one turn. Write and Forward wait likewise.
+  using Start = std::function<void(std::unique_ptr<api::Replier>)>;
+  void StartUnlessCanceled(std::unique_ptr<api::Replier> replier, Start start);
   // Returns whether the request may go on to use a feature of version `needed`. If not, this has
   // taken `replier`, to refuse the request or to hold it until the cluster version is known. Only
   // the leader checks. The node `leaving` does not count.
@@ -99,13 +103,16 @@ class StateAccess final : private io::TurnTask {
 
   Reads& reads() { return reads_; }
   bool idle() const {
-    return reads_.idle() && writes_.size() == 0 && parked_.size() == 0 && etcd_.idle();
+    return reads_.idle() && starting_.empty() && writes_.size() == 0 && parked_.size() == 0 &&
+           etcd_.idle();
   }
   // Serves the request again when the facts have changed.
   void Park(const api::Request& request, std::unique_ptr<api::Replier> replier);
 
  private:
   void OnTurn(Time now) override;
+  void ProposeAwaited();
+  void SendToLeader(const api::Request& request, std::unique_ptr<api::Replier> replier);
   bool HasRoom(std::uint64_t result_bytes) const;
   void RefuseOrConfirm(mvcc::Error error, const api::Request& request,
                        std::unique_ptr<api::Replier> replier);
@@ -130,6 +137,7 @@ class StateAccess final : private io::TurnTask {
   api::Authenticator authenticator_;
   Reads reads_;
   EtcdRelay etcd_;
+  std::vector<std::pair<std::unique_ptr<api::Replier>, Start>> starting_;
   PendingWrites writes_;
   std::vector<WriteIntent> intents_;
   std::deque<WriteOutcome> outcomes_;  // of writes that are not answered yet

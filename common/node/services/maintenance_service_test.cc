@@ -9,6 +9,7 @@
 #include "common/links/backend_fixture.h"
 #include "common/mvcc/memory_engine.h"
 #include "common/node/io_node.h"
+#include "common/node/testing/test_client.h"
 #include "common/node/testing/test_ports.h"
 #include "etcd/rpc.pb.h"
 
@@ -42,16 +43,19 @@ class MaintenanceTest : public testing::Test {
     request.method = method;
     request.bytes = bytes;
     const std::size_t before = outcomes.size();
-    for (int i = 0; i < count; ++i) {
-      node.Serve(request, std::make_unique<links::NotingReplier>(outcomes.emplace_back()));
-    }
+    loop.DriveTurn([&] {
+      for (int i = 0; i < count; ++i) {
+        node.Serve(request, std::make_unique<links::NotingReplier>(outcomes.emplace_back()));
+      }
+    });
     const Status too_many = api::ToStatus(api::EtcdError::kRequestTooManyRequests);
     return static_cast<std::size_t>(
         std::count_if(outcomes.begin() + static_cast<std::ptrdiff_t>(before), outcomes.end(),
                       [&](const links::Outcome& outcome) { return outcome.status == too_many; }));
   }
 
-  io::Loop loop{"test"};
+  GivenClock clock;
+  io::Loop loop{"test", clock};
   std::unique_ptr<mvcc::Store> store =
       *mvcc::Store::Open(std::make_unique<mvcc::MemoryEngine>(), {});
   NoCore core;

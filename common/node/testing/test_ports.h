@@ -28,9 +28,10 @@ struct NoCore final : CorePort {
   void Withdraw(int /*loop*/, std::vector<std::uint64_t> tokens) override {
     withdrawn.insert(withdrawn.end(), tokens.begin(), tokens.end());
   }
-  void MoveLeader(NodeId /*to*/) override {}
-  void ChangeMembers(MemberQuestion /*question*/) override {}
-  void Defragment() override {}
+  void MoveLeader(NodeId /*to*/) override { ++orders; }
+  void ChangeMembers(MemberQuestion /*question*/) override { ++orders; }
+  void Defragment() override { ++orders; }
+  void AskEtcd(std::vector<EtcdQuestion> /*questions*/) override { ++orders; }
   void AwaitErased() override { ++awaited; }
   void WantEvents(int /*loop*/, bool wants) override { wanted = wants; }
   void AskLessor(std::vector<replica::Lessor::Question> /*questions*/) override {}
@@ -39,6 +40,7 @@ struct NoCore final : CorePort {
   std::shared_ptr<EventFeed> feed;
   bool wanted = false;
   int awaited = 0;
+  int orders = 0;
   Micros paused = 0;  // of the last round
   int rounds = 0;
   int leases_wanted = 0;
@@ -48,8 +50,11 @@ struct NoCore final : CorePort {
 
 struct NoForwarder final : Forwarder {
   void ToLeader(const api::Request& /*request*/,
-                std::unique_ptr<api::Replier> /*replier*/) override {}
+                std::unique_ptr<api::Replier> /*replier*/) override {
+    ++forwarded;
+  }
   void FactsChanged(const FactsPtr& /*facts*/) override {}
+  int forwarded = 0;
 };
 
 // Keeps what is sent over it. Once the test has closed it nobody may touch it.

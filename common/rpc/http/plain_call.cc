@@ -188,14 +188,16 @@ void PlainCall::Abort(const Status& status) {
   SendReady();
 }
 
-void PlainCall::Leave() {
+void PlainCall::Leave(const Call* stream) {
   if (deadline_timer_ != 0) loop_.Cancel(std::exchange(deadline_timer_, 0));
   ReportUnanswered(StatusCode::kCancelled);
   client_ = nullptr;
   texts_.clear();
   // A conversion that is under way keeps its memory, and this call.
   if (translating_ == 0) reservation_.reset();
+  stream_ = stream;
   if (!std::exchange(done_, true)) method_.handler->OnDone(*this);
+  stream_ = nullptr;
 }
 
 void PlainCall::Drained() {

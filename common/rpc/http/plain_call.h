@@ -83,7 +83,8 @@ class PlainCall final : public Call, public std::enable_shared_from_this<PlainCa
   // Ends the response with `status` now, whatever the handler is doing.
   void Abort(const Status& status);
   // The client has its answer, is gone, or has waited long enough. Nothing more is sent.
-  void Leave();
+  // `stream` carried the call over HTTP/2. Any other client can leave only with its connection.
+  void Leave(const Call* stream = nullptr);
   // What was sent is on its way: a stream's handler may go on.
   void Drained();
   // The server drains: a call without an end of its own is to have one.
@@ -118,6 +119,9 @@ class PlainCall final : public Call, public std::enable_shared_from_this<PlainCa
   std::uint64_t delivered_bytes() const override {
     return client_ == nullptr ? 0 : client_->delivered_bytes();
   }
+  bool ConnectionClosed() const override {
+    return stream_ == nullptr ? !finished_ : stream_->ConnectionClosed();
+  }
   void Evict(const Status& status) override;
   // Has no effect on a POST, whose requests have all arrived before the call begins.
   void SetReading(bool reading) override;
@@ -139,7 +143,8 @@ class PlainCall final : public Call, public std::enable_shared_from_this<PlainCa
   void SendEnd();
 
   io::Loop& loop_;
-  Client* client_;  // null once it is gone
+  Client* client_;                // null once it is gone
+  const Call* stream_ = nullptr;  // during Leave
   Transcoder& transcoder_;
   const MethodSpec& method_;
   const PlainHeaders headers_;

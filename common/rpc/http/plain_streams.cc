@@ -20,7 +20,7 @@ class PlainStream final : private PlainCall::Client {
     Count();
   }
   ~PlainStream() override {
-    if (plain_ != nullptr) std::exchange(plain_, nullptr)->Leave();
+    if (plain_ != nullptr) std::exchange(plain_, nullptr)->Leave(&call_);
     call_.CountPlain(0);
   }
 
