@@ -1,7 +1,6 @@
 #pragma once
 
-#include <algorithm>
-#include <utility>
+#include <cstddef>
 
 #include "common/base/rng.h"
 #include "common/base/time.h"
@@ -12,20 +11,27 @@ namespace coppice {
 // to `max`. Pure.
 class Backoff {
  public:
-  constexpr Backoff(Micros first, Micros max) : first_(first), max_(max), next_(first) {}
+  constexpr Backoff(Micros first, Micros max) : first_(first), max_(max) {}
 
-  Micros Next() { return std::min(std::exchange(next_, std::min(2 * next_, max_)), max_); }
+  Micros Next() { return After(count_++); }
   // Returns between half of Next() and all of it, so that nodes that failed together spread out.
   Micros Next(Rng& rng) {
     const Micros pause = Next();
     return rng.Between(pause / 2, pause);
   }
-  void Reset() { next_ = first_; }
+  void Reset() { count_ = 0; }
+
+  Micros Peek() const { return After(count_); }  // what Next() would return
+  std::size_t count() const { return count_; }   // of the pauses since the last Reset()
+  // Returns the pause that follows `count` others, for a caller that counts them itself.
+  constexpr Micros After(std::size_t count) const {
+    return count < 63 && first_ <= max_ >> count ? first_ << count : max_;
+  }
 
  private:
   Micros first_;
   Micros max_;
-  Micros next_;
+  std::size_t count_ = 0;
 };
 
 }  // namespace coppice
