@@ -198,6 +198,7 @@ class World {
         input.Flag() ? keeper_.BecomeLeader(now_) : keeper_.StepDown();
         return;
       case 5:
+        keeper_.Confirmed(now_);
         keeper_.Expire(now_, proposals_);
         COPPICE_CHECK(keeper_.NextDeadline() > 0 || !keeper_.leading());
         return Propose();

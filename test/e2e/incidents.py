@@ -4,6 +4,7 @@
 import contextlib
 import signal
 import tempfile
+import time
 
 import grpc
 
@@ -129,6 +130,28 @@ def cluster_tells_unready_from_unreachable(_):
         assert not any(node["healthy"] for node in coppicectl.json(proxy, "cluster")["nodes"])
 
 
+def a_pause_of_the_quorum_loses_no_node(_):
+    with harness.coppice(3, 2, 1) as cluster:
+        leader = eventually(cluster.leader)
+        follower = next(node.name for node in cluster.nodes("voter") if node.name != leader)
+        address = cluster.node(leader).client
+        eventually(lambda: coppicectl(address, "cluster").count(" ok ") == 6)
+        # The others pause too, so that no heartbeat can wait in the leader's sockets.
+        paused = [leader, follower, "l1", "l2", "p1"]
+        for name in paused:
+            cluster.signal(name, signal.SIGSTOP)
+        try:
+            time.sleep(12)  # longer than a registration's TTL
+            cluster.signal(leader, signal.SIGCONT)
+            eventually(lambda: coppicectl.run(address, "put", "key", "resumed").returncode == 0)
+            names = {node["name"] for node in coppicectl.json(address, "cluster")["nodes"]}
+        finally:
+            for name in paused:
+                cluster.signal(name, signal.SIGCONT)
+        assert names >= {"l1", "l2", "p1"}, names
+        eventually(lambda: coppicectl.json(address, "cluster")["problems"] == [])
+
+
 def cluster_explains_a_login_without_a_quorum(_):
     with tempfile.NamedTemporaryFile("w") as secret, contextlib.ExitStack() as stack:
         print("s" * 48, file=secret, flush=True)
@@ -163,7 +186,7 @@ def main():
     results.each((large_deletes_are_logged, large_deletes_are_logged_while_attached, timeouts_count_as_errors,
                   cluster_shows_problems, cluster_needs_no_leader, cluster_tells_unready_from_unreachable,
                   cluster_explains_a_login_without_a_quorum, cluster_shows_utilization_without_a_metrics_port,
-                  cluster_shows_the_alarms_of_etcd),
+                  cluster_shows_the_alarms_of_etcd, a_pause_of_the_quorum_loses_no_node),
                  through=network.run)
     return results.close()
 

@@ -28,6 +28,7 @@ void Enrollment::WayChanged(Time now, const Log& log) {
 void Enrollment::Step(Time now, const Log& log, Log::Input& to_log) {
   if (const Log::Standing standing = log.standing(); standing.leads) {
     keeper_.BecomeLeader(now);
+    if (to_log.round_confirmed != 0) keeper_.Confirmed(to_log.round_confirmed);
     if (!versions_ || versions_->term() != standing.term) {
       versions_.emplace(now, standing.leader, standing.term);
       next_ = 0;

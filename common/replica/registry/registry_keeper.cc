@@ -13,6 +13,8 @@ constexpr Micros kExpireInterval = 500 * kMillisecond;  // a look at every node 
 constexpr Micros kJoinInterval = 500 * kMillisecond;
 constexpr Micros kJoinBundle = 10 * kMillisecond;  // joins are urgent, renewals are not
 constexpr Micros kRenewBundle = 500 * kMillisecond;
+// How long a round vouches for the quorum. An idle leader starts one every second.
+constexpr Micros kConfirmedFor = 1500 * kMillisecond;
 constexpr int kRenewalsPerTtl = 4;
 constexpr std::size_t kBundleNodesMax = 4096;
 
@@ -46,7 +48,17 @@ const Registration* RivalOf(const Registry& registry, const Registration& join) 
 void RegistryKeeper::BecomeLeader(Time now) {
   if (leading_) return;
   leading_ = true;
-  since_ = now;
+  since_ = confirmed_at_ = now;
+  excused_ = 0;
+}
+
+void RegistryKeeper::Confirmed(Time sent_at) {
+  excused_ += sent_at - CountedUntil(sent_at);
+  confirmed_at_ = std::max(confirmed_at_, sent_at);
+}
+
+Time RegistryKeeper::CountedUntil(Time now) const {
+  return std::min(now, confirmed_at_ + kConfirmedFor);
 }
 
 void RegistryKeeper::StepDown() {
@@ -60,16 +72,17 @@ void RegistryKeeper::StepDown() {
 void RegistryKeeper::Received(Time now, const RenewBundle& bundle,
                               std::vector<std::string>& propose) {
   if (!leading_) return;
+  const Time arrived = CountedUntil(now) - excused_;
   for (const Renewal& renewal : bundle.renewals) {
     const Registry::Node* node = registry_.Find(renewal.id);
     if (node == nullptr || node->registration.boot != renewal.boot) continue;
     Time& heard = heard_[renewal.id];
-    heard = std::max(heard, now - renewal.age);
+    heard = std::max(heard, arrived - renewal.age);
   }
   for (const Registration& join : bundle.joins) {
     if (!registry_.WhyRefused(join).empty() || NameIsInUse(now, join)) continue;
     const Registry::Node* node = registry_.Find(join.id);
-    heard_[join.id] = now;
+    heard_[join.id] = arrived;
     if (node != nullptr && node->registration == join) continue;
     Proposed& proposed = proposed_[join.id];
     if (proposed.registration == join && now < proposed.retry_at) continue;
@@ -84,7 +97,8 @@ bool RegistryKeeper::NameIsInUse(Time now, const Registration& join) const {
   if (const Registration* const rival = RivalOf(registry_, join); rival != nullptr) {
     const bool removed = rival->role == NodeRole::kVoter && membership_ != nullptr &&
                          membership_->HasRemoved(rival->id);
-    if (!removed && now < LastHeard(rival->id) + SilenceOfStopped(*rival)) return true;
+    if (!removed && CountedUntil(now) < LastHeard(rival->id) + SilenceOfStopped(*rival))
+      return true;
   }
   return std::any_of(proposed_.begin(), proposed_.end(), [&](const auto& item) {
     const auto& [id, proposed] = item;
@@ -95,7 +109,7 @@ bool RegistryKeeper::NameIsInUse(Time now, const Registration& join) const {
 
 Time RegistryKeeper::LastHeard(NodeId id) const {
   const auto heard = heard_.find(id);
-  return heard == heard_.end() ? since_ : std::max(heard->second, since_);
+  return excused_ + (heard == heard_.end() ? since_ : std::max(heard->second, since_));
 }
 
 Time RegistryKeeper::Deadline(NodeId id, const Registry::Node& node) const {
@@ -108,7 +122,7 @@ void RegistryKeeper::Expire(Time now, std::vector<std::string>& propose) {
   if (!leading_ || now < expire_at_) return;
   expire_at_ = now + kExpireInterval;
   for (const auto& [id, node] : registry_.nodes()) {
-    if (Deadline(id, node) > now) continue;
+    if (Deadline(id, node) > CountedUntil(now)) continue;
     expiring_[id] = now + kProposeAgain;
     propose.push_back(EncodeRegistryChange(RegistryExpire{id, node.version}));
   }

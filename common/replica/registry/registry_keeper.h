@@ -16,7 +16,8 @@ namespace coppice::replica {
 
 // The leader's part of the registry: who was heard of when, in memory only. Joins, changes and
 // expiries become entries; renewals never do. A new leader waits a full TTL before it expires
-// anyone, for it cannot know what its predecessor heard.
+// anyone, for it cannot know what its predecessor heard. Silence counts only while a quorum keeps
+// confirming this leader: during a pause or an outage, heartbeats could not have arrived.
 //
 // The Registry would give a name to whichever process started last. The keeper therefore holds back
 // the join of a learner or proxy while another node with that name still sends heartbeats.
@@ -30,6 +31,8 @@ class RegistryKeeper {
   // Each appends to `propose` the payloads of kRegistry entries to be proposed.
   void BecomeLeader(Time now);
   void StepDown();
+  // A quorum has confirmed this leader in a ReadIndex round that began at `sent_at`.
+  void Confirmed(Time sent_at);
   // A voter that is not among these has been removed, and keeps no name.
   void SetMembership(MembershipPtr membership) { membership_ = std::move(membership); }
   void Received(Time now, const RenewBundle& bundle, std::vector<std::string>& propose);
@@ -46,13 +49,16 @@ class RegistryKeeper {
   };
   Time Deadline(NodeId id, const Registry::Node& node) const;
   Time LastHeard(NodeId id) const;
+  Time CountedUntil(Time now) const;
   bool NameIsInUse(Time now, const Registration& join) const;
 
   const Registry& registry_;
   MembershipPtr membership_;
   bool leading_ = false;
+  Time confirmed_at_ = 0;                // of the newest round, or the start of leadership
+  Micros excused_ = 0;                   // the time without a quorum, in this leadership
   Time since_ = 0;                       // of leadership
-  std::map<NodeId, Time> heard_;         // when, by our clock, less the age told
+  std::map<NodeId, Time> heard_;         // when, by our clock, less the age told and `excused_`
   std::map<NodeId, Proposed> proposed_;  // joins on their way, not to be proposed twice
   std::map<NodeId, Time> expiring_;      // expiries on their way: when to propose anew
   Time expire_at_ = 0;                   // when to look for silent ones again

@@ -242,6 +242,12 @@ struct LeaderFixture : RegistryFixture {
   void Pass(const std::vector<std::string>& payloads) {
     for (const std::string& payload : payloads) registry.Apply(Index(++index), payload, writes);
   }
+  // Time passes with a quorum.
+  void Wait(Micros duration) {
+    for (const Time end = now + duration; now < end;) {
+      keeper.Confirmed(now = std::min(now + kSecond, end));
+    }
+  }
   RegistryKeeper keeper{registry};
   Time now = 500 * kSecond;
 };
@@ -267,11 +273,11 @@ TEST(RegistryKeeper, SilenceOfATtlExpiresAndRenewalsAgeCounts) {
   f.Do(RegistryJoin{Make(2, "l2")});
   f.keeper.BecomeLeader(f.now);
   std::vector<std::string> out;
-  f.now += 5 * kSecond;
+  f.Wait(5 * kSecond);
   f.keeper.Received(f.now, {{{NodeId(1), 100, 2 * kSecond}}, {}}, out);
   f.keeper.Received(f.now, {{{NodeId(2), 99, 0}}, {}}, out);
   EXPECT_EQ(f.keeper.NextDeadline(), 510 * kSecond) << "l2's renewal is another process's";
-  f.now = 510 * kSecond;
+  f.Wait(5 * kSecond);
   f.keeper.Expire(f.now, out);
   ASSERT_EQ(out.size(), 1U);
   f.keeper.Expire(f.now, out);
@@ -287,11 +293,28 @@ TEST(RegistryKeeper, ANewLeaderWaitsAFullTtl) {
   EXPECT_EQ(f.keeper.NextDeadline(), kNever);
   f.keeper.BecomeLeader(f.now);
   std::vector<std::string> out;
-  f.keeper.Expire(f.now + 10 * kSecond - 1, out);
+  f.Wait(10 * kSecond - 1);
+  f.keeper.Expire(f.now, out);
   EXPECT_TRUE(out.empty());
   f.keeper.StepDown();
-  f.keeper.BecomeLeader(f.now + 9 * kSecond);
-  EXPECT_EQ(f.keeper.NextDeadline(), f.now + 19 * kSecond);
+  f.keeper.BecomeLeader(f.now);
+  EXPECT_EQ(f.keeper.NextDeadline(), f.now + 10 * kSecond);
+}
+
+TEST(RegistryKeeper, ASilentNodeExpiresEvenIfRoundsAreRare) {
+  LeaderFixture f;
+  f.Do(RegistryJoin{Make(1, "l1")});
+  f.Do(RegistryJoin{Make(2, "l2")});
+  f.keeper.BecomeLeader(f.now);
+  std::vector<std::string> out;
+  for (int round = 0; round < 7; ++round) {
+    f.keeper.Received(f.now += 30 * kSecond, {{{NodeId(1), 100, 0}}, {}}, out);
+    f.keeper.Confirmed(f.now);
+    f.keeper.Expire(f.now, out);
+  }
+  f.Pass(out);
+  EXPECT_NE(f.registry.Find(NodeId(1)), nullptr);
+  EXPECT_EQ(f.registry.Find(NodeId(2)), nullptr);
 }
 
 TEST(RegistryKeeper, LooksForSilentNodesTwiceASecond) {
@@ -299,7 +322,7 @@ TEST(RegistryKeeper, LooksForSilentNodesTwiceASecond) {
   f.Do(RegistryJoin{Make(1, "l1")});
   f.keeper.BecomeLeader(f.now);
   std::vector<std::string> out;
-  f.now += 10 * kSecond;  // its TTL
+  f.Wait(10 * kSecond);  // its TTL
   f.keeper.Expire(f.now - 100 * kMillisecond, out);
   f.keeper.Expire(f.now, out);
   EXPECT_TRUE(out.empty());
@@ -326,16 +349,28 @@ TEST(RegistryKeeper, ANameIsKeptUntilItsHolderMissesTwoHeartbeats) {
   f.keeper.BecomeLeader(f.now);
   const Registration second = At("http://b:1", 2, 200);
   EXPECT_FALSE(Admits(f, second)) << "a new leader has not had time to hear the holder";
-  f.now += 60 * kSecond;
+  f.Wait(60 * kSecond);
   std::vector<std::string> out;
   f.keeper.Received(f.now, {{{NodeId(1), 100, 0}}, {}}, out);
-  f.now += 5 * kSecond;
+  f.Wait(5 * kSecond);
   EXPECT_FALSE(Admits(f, second));
   RegistryRenewer renewer(f.registry);
   renewer.SetOwn(second);
   EXPECT_TRUE(renewer.Refused().starts_with("the name \"l1\" is in use by node 1."));
-  f.now += kSecond;
+  f.Wait(kSecond);
   EXPECT_TRUE(Admits(f, second));
+}
+
+TEST(RegistryKeeper, ANameIsNotTakenBecauseTheLeaderWasPaused) {
+  LeaderFixture f;
+  f.Do(RegistryJoin{At("http://a:1", 1, 100)});
+  f.keeper.BecomeLeader(f.now);
+  f.now += 20 * kSecond;
+  EXPECT_FALSE(Admits(f, At("http://b:1", 2, 200)));
+  f.keeper.Confirmed(f.now);
+  EXPECT_FALSE(Admits(f, At("http://b:1", 2, 200)));
+  f.Wait(5 * kSecond);
+  EXPECT_TRUE(Admits(f, At("http://b:1", 2, 200)));
 }
 
 TEST(RegistryKeeper, OfTwoNewNodesWithOneNameOnlyTheFirstIsProposed) {
