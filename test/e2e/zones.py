@@ -3,6 +3,7 @@
 Learners without a zone form a tree once their upstream feeds too many."""
 
 import sys
+import time
 
 import harness
 from cluster.wait import becomes_true
@@ -11,9 +12,9 @@ from harness import coppicectl
 ZONES = {"voter": ["--zone=home"], "learner": ["--zone=far"], "proxy": ["--zone=edge"]}
 
 
-def rows(cluster):
+def rows(cluster, asked="v1"):
     """The table of `coppicectl cluster`, by node name."""
-    heads, *lines = [line.split() for line in coppicectl(cluster.node("v1").client, "cluster").splitlines()]
+    heads, *lines = [line.split() for line in coppicectl(cluster.node(asked).client, "cluster").splitlines()]
     return {line[0]: dict(zip(heads, line)) for line in lines}
 
 
@@ -54,6 +55,27 @@ def forms_a_tree_without_zones():
         assert coppicectl(cluster.node(below).client, "get", "key", "--print-value-only") == "after the crash\n"
 
 
+def returns_to_a_restarted_follower():
+    with harness.coppice(3, 4, 0, {"learner": ["--relay-fan-out=2"]}) as cluster:
+        leader = harness.eventually(cluster.leader)
+        followers = [node.name for node in cluster.nodes("voter") if node.name != leader]
+
+        def upstreams():
+            return {name: row["UPSTREAM"] for name, row in rows(cluster, leader).items() if name.startswith("l")}
+
+        def is_flat():
+            return sorted(upstreams().values()) == sorted(2 * followers)
+
+        assert becomes_true(is_flat, 120, 0.2), upstreams()
+        cluster.kill(followers[0])
+        assert becomes_true(lambda: sum(name.startswith("l") for name in upstreams().values()) == 2, 120, 0.2)
+        cluster.start(followers[0])
+        assert becomes_true(is_flat, 60, 0.2), upstreams()
+        settled = upstreams()
+        time.sleep(3)
+        assert upstreams() == settled
+
+
 def main():
     results = harness.Results()
     with harness.coppice(1, 3, 1, ZONES, started=["v1", "l1", "p1"]) as cluster:
@@ -63,6 +85,7 @@ def main():
         results.case("every role lists its zone", lists_zones, cluster)
         results.case("one learner crosses, and the next takes over", relays_and_takes_over, cluster)
     results.case("learners without a zone form a tree", forms_a_tree_without_zones)
+    results.case("learners return to a restarted follower", returns_to_a_restarted_follower)
     return results.close()
 
 

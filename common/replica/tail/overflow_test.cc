@@ -43,6 +43,16 @@ struct PlainCluster : ZoneNetwork {
     EXPECT_EQ(subscriptions(), before);
     EXPECT_LT(Staleness(), 200 * kMillisecond);
   }
+  // How many learners are one, two, ... hops from a voter.
+  std::map<int, int> Levels() const {
+    std::map<int, int> levels;
+    for (int id = 11; id < end; ++id) {
+      int hops = 0;
+      for (int at = id; at > 3 && hops < 9; at = UpstreamOf(at)) ++hops;
+      ++levels[hops];
+    }
+    return levels;
+  }
   int end;
   int lost = 0;  // a learner that does not count
 };
@@ -93,6 +103,104 @@ TEST(Overflow, ARollingRestartMovesLittleMoreThanTheLearnersOfEachRelay) {
   c.ExpectTree();
 }
 
+TEST(Overflow, LearnersReturnToARestartedFollowerWithOneMoveEach) {
+  PlainCluster c(2 * kOverflowFanOut + 6);
+  c.Run(4 * kSecond);
+  const std::map<int, int> fresh = c.Levels();
+  c.Kill(2);
+  c.Run(25 * kSecond);
+  EXPECT_EQ(c.Fed(3), kOverflowFanOut);
+  c.Start(2, NodeRole::kVoter, "");
+  c.Elect(1);
+  const int before = c.subscriptions();
+  c.Run(12 * kSecond);
+  EXPECT_EQ(c.Levels(), fresh);
+  EXPECT_EQ(c.subscriptions() - before, kOverflowFanOut);
+  c.ExpectTree();
+}
+
+TEST(Overflow, LearnersLeaveTheLeaderOnceAFollowerServesAgain) {
+  PlainCluster c(2);
+  c.Run(kSecond);
+  for (const int id : {2, 3}) c.Kill(id);
+  c.Run(8 * kSecond);
+  ASSERT_EQ(c.Fed(1), 2);
+  for (const int id : {2, 3}) c.Start(id, NodeRole::kVoter, "");
+  c.Elect(1);
+  c.Run(11 * kSecond);
+  c.ExpectTree();
+}
+
+TEST(Overflow, TheOldestLearnerOfAZoneWithoutVotersLeavesTheLeaderToo) {
+  PlainCluster c(0);
+  c.Start(11, NodeRole::kLearner, "far");
+  c.Run(kSecond);
+  for (const int id : {2, 3}) c.Kill(id);
+  c.Run(12 * kSecond);
+  ASSERT_EQ(c.UpstreamOf(11), 1);
+  for (const int id : {2, 3}) c.Start(id, NodeRole::kVoter, "");
+  c.Elect(1);
+  c.Run(11 * kSecond);
+  EXPECT_GT(c.UpstreamOf(11), 1);
+}
+
+TEST(Overflow, LearnersMoveUpToTheOnlyVoter) {
+  ZoneNetwork c;
+  c.Start(1, NodeRole::kVoter, "");
+  c.Elect(1);
+  for (int id = 11; id <= 11 + kOverflowFanOut; ++id) {
+    c.Start(id, NodeRole::kLearner, "");
+    c.Run(kSecond);
+  }
+  const int last = 11 + kOverflowFanOut;
+  const int gone = c.UpstreamOf(last) == 11 ? 12 : 11;
+  ASSERT_NE(c.UpstreamOf(last), 1);
+  c.Kill(gone);
+  c.Expire(gone);
+  c.Run(7 * kSecond);
+  EXPECT_EQ(c.UpstreamOf(last), 1);
+}
+
+TEST(Overflow, AnUnsteadyFollowerIsTriedLessAndLessOften) {
+  PlainCluster c(2 * kOverflowFanOut + 2);
+  int moves = 0;
+  for (int stall = 0; stall < 24; ++stall) {
+    if (stall == 16) moves = -c.subscriptions();
+    c.Run(8 * kSecond);
+    c.SetHealth(2, ZoneNetwork::Health::kHangs);
+    c.Run(2 * kSecond);
+    c.SetHealth(2, ZoneNetwork::Health::kRuns);
+  }
+  // In these 80 s, a learner moves there once, back to a voter, and on to a relay.
+  EXPECT_LE(moves + c.subscriptions(), 3 * (c.end - 11));
+}
+
+TEST(Overflow, AfterAnyFaultsTheTreeIsAsAtTheStartAndStaysSo) {
+  for (std::uint64_t seed = 1; seed <= 3; ++seed) {
+    SCOPED_TRACE(seed);
+    Rng rng(seed);
+    PlainCluster c(static_cast<int>(rng.Between(5, 28)));
+    c.Run(20 * kSecond);
+    const std::map<int, int> fresh = c.Levels();
+    for (int fault = 0; fault < 8; ++fault) {
+      const bool voter = rng.Chance(0.5);
+      const int id = static_cast<int>(voter ? rng.Between(2, 3) : rng.Between(11, c.end - 1));
+      const bool hangs = rng.Chance(0.5);
+      hangs ? c.SetHealth(id, ZoneNetwork::Health::kHangs) : c.Kill(id);
+      c.Run(rng.Between(0, 6 * kSecond));
+      hangs ? c.SetHealth(id, ZoneNetwork::Health::kRuns)
+            : c.Start(id, voter ? NodeRole::kVoter : NodeRole::kLearner, "");
+      c.Elect(1);
+    }
+    c.Run(100 * kSecond);
+    EXPECT_EQ(c.Levels(), fresh);
+    const int before = c.connections();
+    c.Run(20 * kSecond);
+    EXPECT_EQ(c.connections(), before);
+    c.ExpectTree();
+  }
+}
+
 TEST(Overflow, LearnersThatCannotReachEachOtherFailOverAtOnceAndRarelyRetry) {
   PlainCluster c(8);
   for (int id = 11; id < c.end; ++id) c.Firewall(id);
@@ -136,7 +244,10 @@ struct RegisteredTree {
     return node.registration;
   }
   std::size_t Choices(std::uint64_t id, std::size_t fan_out = 1) const {
-    return PlanOverflow(nodes, nodes.at(NodeId(id)).registration, fan_out).upstreams.size();
+    const Registration& self = nodes.at(NodeId(id)).registration;
+    auto upstreams = PlanOverflow(nodes, self, fan_out).upstreams;
+    std::erase_if(upstreams, [&](const auto& each) { return each.id == self.parent; });
+    return upstreams.size();
   }
   Registry::Nodes nodes;
 };

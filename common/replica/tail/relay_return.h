@@ -1,7 +1,6 @@
 #pragma once
 
-#include <algorithm>
-
+#include "common/base/backoff.h"
 #include "common/base/ids.h"
 #include "common/base/time.h"
 
@@ -15,7 +14,7 @@ namespace coppice::replica {
 class RelayReturn {
  public:
   explicit RelayReturn(NodeId self)
-      : first_wait_(kWait + static_cast<Micros>(self.value() % kWait)) {}
+      : RelayReturn(kWait + static_cast<Micros>(self.value() % kWait)) {}
 
   Time due() const { return due_; }  // kNever while the upstream is a configured one
 
@@ -23,25 +22,26 @@ class RelayReturn {
     if (configured) {
       due_ = kNever;
     } else if (due_ == kNever) {
-      due_ = now + (first_wait_ << doublings_);
+      due_ = now + wait_.Peek();
     }
   }
   // The current upstream has worked for that long.
   void Served(Micros duration) {
-    if (due_ == kNever && duration >= kWait << kDoublingsMax) doublings_ = 0;
+    if (due_ == kNever && duration >= kGrowthMax * kWait) wait_.Reset();
   }
   void Attempted(Time now) {
-    doublings_ = std::min(doublings_ + 1, kDoublingsMax);
-    due_ = now + (first_wait_ << doublings_);
+    wait_.Next();
+    due_ = now + wait_.Peek();
   }
 
  private:
   static constexpr Micros kWait = 15 * kSecond;
-  static constexpr int kDoublingsMax = 4;
+  static constexpr int kGrowthMax = 16;
 
-  const Micros first_wait_;
+  explicit RelayReturn(Micros first) : wait_(first, kGrowthMax * first) {}
+
+  Backoff wait_;
   Time due_ = kNever;
-  int doublings_ = 0;
 };
 
 }  // namespace coppice::replica

@@ -8,7 +8,6 @@
 namespace coppice::replica {
 namespace {
 
-constexpr int kFailuresMax = 16;
 constexpr Micros kSearchTime = 3 * kSecond;  // after which no further node is asked
 constexpr Micros kEntriesTimeout = 2 * kSecond;
 constexpr Micros kDetourMax = 20 * kMillisecond;  // by which a handshake may take longer
@@ -35,7 +34,7 @@ void TailSink::On(Time now, const Candidates& in, Output& out) {
   peers_.Replace(in.list, config_.self, current_.address);
   const Peer* upstream = peers_.Find(current_.address);
   const bool stays = in.zone.overflow && upstream != nullptr && upstream->IsConfiguredRelay();
-  zone_.SetPlan(stays ? ZonePlan() : in.zone);
+  zone_.SetPlan(now, stays ? ZonePlan{.younger = in.zone.younger} : in.zone);
   if (probe_.id != 0 && peers_.Find(probe_.address) == nullptr) DropProbe(now, false, out);
 }
 
@@ -104,7 +103,9 @@ bool TailSink::Wanted(Time now, const TailState& state) const {
   }
   const NodeId id = state.path.front();
   if (newer_by <= -old) return false;
-  const bool far = zone_.overflow() && probe_.handshake > current_.handshake + kDetourMax;
+  const bool relieves_leader = upstream_id() == leader_ && state.path.size() == 1;
+  const bool far =
+      zone_.overflow() && !relieves_leader && probe_.handshake > current_.handshake + kDetourMax;
   if (!far && zone_.Tier(id, state.leader ? id : NodeId()) < zone_.Tier(upstream_id(), leader_))
     return true;
   return RelayAt() != kNever && std::any_of(peers_.begin(), peers_.end(), [&](const Peer& peer) {
@@ -143,7 +144,8 @@ void TailSink::Adopt(Time now, const TailState& state, Output& out) {
   patience_.Subscribed(now);
   current_.backlog = state.commit;
   const NodeId id = state.path.front();
-  const bool preferred = zone_.Tier(id, state.leader ? id : NodeId()) != ZonePreference::kNone;
+  const bool preferred = (!zone_.overflow() || current_.purpose == Purpose::kMove) &&
+                         zone_.Tier(id, state.leader ? id : NodeId()) != ZonePreference::kNone;
   if (current_.address == home_ || preferred) home_.clear();
   const Peer* peer = peers_.Find(current_.address);
   relay_return_.Subscribed(now, peer != nullptr && peer->candidate.configured);
@@ -236,7 +238,9 @@ void TailSink::On(Time now, const Behind& in, Output& out) {
 void TailSink::Search(Time now, Output& out) {
   if (now >= current_.entries_due) Leave(now, "it sends no entries", true, out);
   if (current_.id != 0 || probe_.id != 0) return;
-  const auto order = [&](const Peer& peer) { return std::pair(peer.failures, Rank(now, peer)); };
+  const auto order = [&](const Peer& peer) {
+    return std::pair(peer.backoff.count(), Rank(now, peer));
+  };
   Peer* next = nullptr;
   for (Peer& peer : peers_) {
     if (peer.asked || peer.first_index > last_index_ + 1) continue;
@@ -288,12 +292,12 @@ void TailSink::On(Time now, const Diverged& /*in*/, Output& out) {
 void TailSink::On(Time now, const RoundCompleted& in, Output& /*out*/) {
   patience_.RoundCompleted(now, in.sent_at);
   relay_return_.Served(now - current_.since);
-  if (Peer* peer = peers_.Find(current_.address)) peer->failures = 0;
+  if (Peer* peer = peers_.Find(current_.address)) peer->backoff.Reset();
 }
 
 void TailSink::On(Time /*now*/, const SnapshotInstalled& in, Output& /*out*/) {
   for (Peer& peer : peers_) {
-    if (wants_snapshot_ && peer.failures == 0) peer.not_before = 0;
+    if (wants_snapshot_ && peer.backoff.count() == 0) peer.not_before = 0;
   }
   wants_snapshot_ = false;
   search_until_.reset();
@@ -358,11 +362,7 @@ void TailSink::DropProbe(Time now, bool failed, Output& out) {
   out.disconnect.push_back(probe_.id);
   if (Peer* peer = peers_.Find(probe_.address)) {
     zone_.Rejected(now, peer->candidate.id, failed);
-    if (failed) {
-      Failed(now, *peer);
-    } else {
-      peer->not_before = now + config_.heartbeat;
-    }
+    peer->not_before = now + (failed ? peer->backoff.Next(rng_) : config_.heartbeat);
   }
   if (current_.id != 0) probe_pause_until_ = now + config_.heartbeat;
   probe_ = {};
@@ -374,11 +374,7 @@ void TailSink::Leave(Time now, const std::string& why, bool failed, Output& out)
   out.upstream = 0;
   if (failed) zone_.Failed(now, upstream_id(), now - current_.since);
   if (Peer* peer = peers_.Find(current_.address)) {
-    if (failed) {
-      Failed(now, *peer);
-    } else {
-      peer->not_before = now + config_.backoff_min;
-    }
+    peer->not_before = now + (failed ? peer->backoff.Next(rng_) : peer->backoff.After(0));
   }
   if (patience_.has_served()) {  // what relays said before this upstream is out of date
     for (Peer& peer : peers_) peer.unrooted = false;
@@ -386,12 +382,6 @@ void TailSink::Leave(Time now, const std::string& why, bool failed, Output& out)
   current_ = {};
   probe_pause_until_ = now;
   SetPath({{config_.self}, false}, out);
-}
-
-void TailSink::Failed(Time now, Peer& peer) {
-  const Micros full = std::min(config_.backoff_max, config_.backoff_min << peer.failures);
-  peer.failures = std::min(peer.failures + 1, kFailuresMax);
-  peer.not_before = now + rng_.Between(full / 2, full);
 }
 
 void TailSink::SetPath(Path path, Output& out) {

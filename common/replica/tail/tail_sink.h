@@ -26,9 +26,7 @@ struct TailSinkConfig {
   std::size_t buffer_bytes_max = 16U << 20;  // received and not yet applied
   Micros heartbeat = 100 * kMillisecond;     // of upstreams' TailState and of idle rounds
   Micros connect_timeout = 1 * kSecond;      // until the upstream's first TailState
-  Micros backoff_min = 50 * kMillisecond;    // doubled at each failure, with jitter
-  Micros backoff_max = 5 * kSecond;
-  Index served{};  // before a crash
+  Index served{};                            // before a crash
 };
 
 // The learner's end of the log tail: chooses an upstream, subscribes at its own (index, term), and
@@ -52,7 +50,8 @@ struct TailSinkConfig {
 // Outside its plan, it returns in the same way to a configured relay that it had to leave.
 //
 // An overflow plan only causes such moves, and plays no part in replacing an upstream that has
-// failed. It yields to a configured relay, and never leads to a node that is much farther away.
+// failed. It yields to a configured relay, and leads to a node that is much farther away only from
+// the leader to a follower.
 //
 // Below `served`, it tries all candidates in turn and follows any that has newer entries, even one
 // without a voter above it. It asks for a snapshot once a candidate has said Behind twice.
@@ -210,7 +209,6 @@ class TailSink {
   void NoteCommit(Index commit);
   Peer* Pick(Time now);
   int Rank(Time now, const Peer& peer) const;
-  void Failed(Time now, Peer& peer);
   Time StuckAt() const;
   Time MoveAt() const;
   Time RelayAt() const;

@@ -3,6 +3,7 @@
 #include <string>
 #include <vector>
 
+#include "common/base/backoff.h"
 #include "common/base/ids.h"
 #include "common/base/time.h"
 
@@ -25,7 +26,7 @@ class UpstreamList {
     bool learned = false;    // from an upstream that sent us away
     bool sent_away = false;  // by this leader: the next time we insist
     bool asked = false;      // in the current search for missing entries
-    int failures = 0;
+    Backoff backoff{50 * kMillisecond, 5 * kSecond};
     Time not_before = 0;
     Index first_index;  // said Behind: useless until we have what is before this
 

@@ -17,12 +17,14 @@ constexpr int kFirstRelayTier = 1;
 constexpr int kVoterLastTier = kFirstRelayTier + static_cast<int>(kZoneRelays);
 constexpr int kLeaderTier = kVoterLastTier + 1;
 static_assert(kLeaderTier < ZonePreference::kNone);
+constexpr int kDepthUnknown = ZonePreference::kNone - 1;
 
 constexpr Micros kNotReadySuspension = 1 * kSecond;
-constexpr Micros kFailureSuspension = 5 * kSecond;
-constexpr Micros kAttemptMax = 2 * kSecond;  // to connect to an upstream and hear from it
-constexpr int kSuspensionDoublingsMax = 4;
+constexpr Micros kAttemptMax = 2 * kSecond;      // to connect to an upstream and hear from it
 constexpr Micros kSteadyService = 60 * kSecond;  // after which earlier failures are forgotten
+// Between two learners that may move up: long enough for the registry to show the first one's move.
+constexpr Micros kTurn = 1 * kSecond;
+constexpr std::size_t kFirstTurn = 5;  // a learner that restarts finds its place still free
 
 // RelayTree is the tree that the learners without a zone have registered. Their records can be out
 // of date, so it may have cycles.
@@ -31,7 +33,7 @@ class RelayTree {
   using Node = Registry::Node;
   using Level = std::vector<const Node*>;
 
-  RelayTree(const Registry::Nodes& nodes, std::size_t fan_out) : fan_out_(fan_out) {
+  RelayTree(const Registry::Nodes& nodes, std::size_t fan_out) : nodes_(nodes), fan_out_(fan_out) {
     for (const auto& [id, node] : nodes) {
       const Registration& r = node.registration;
       if (r.role == NodeRole::kVoter) voters_.push_back(&node);
@@ -63,6 +65,31 @@ class RelayTree {
     }
     return height;
   }
+  // The hops from `id` to a voter, or kDepthUnknown if there are more, or no path is known.
+  int Depth(NodeId id) const {
+    int depth = 0;
+    for (auto at = nodes_.find(id); at != nodes_.end() && depth < kDepthUnknown; ++depth) {
+      if (at->second.registration.role == NodeRole::kVoter) return depth;
+      at = nodes_.find(at->second.registration.parent);
+    }
+    return kDepthUnknown;
+  }
+  // How many learners may take a spare place before `self`, which is kept: those that are not, and
+  // then the deepest. Leaves go before relays, whose moves disturb the learners below.
+  std::size_t Ahead(const Registration& self) const {
+    const auto order = [this](NodeId id, int depth) {
+      return std::tuple(-depth, children_.contains(id), id);
+    };
+    const auto own = order(self.id, Depth(self.parent));
+    std::size_t ahead = 0;
+    for (const auto& [parent, children] : children_) {
+      const int depth = Depth(parent);
+      for (std::size_t i = 0; i < children.size(); ++i) {
+        if (i >= fan_out_ || order(children[i]->registration.id, depth) < own) ++ahead;
+      }
+    }
+    return ahead;
+  }
 
  private:
   std::span<const Node* const> Children(NodeId id) const {
@@ -71,6 +98,7 @@ class RelayTree {
     return found->second;
   }
 
+  const Registry::Nodes& nodes_;
   std::size_t fan_out_;
   Level voters_;
   std::map<NodeId, Level> children_;
@@ -113,6 +141,17 @@ std::vector<ZonePlan::Upstream> UpstreamsWithCapacity(const RelayTree& tree, Nod
   return upstreams;
 }
 
+// Moves a learner from `parent` to a follower, unless that is one already.
+void PreferFollowers(const Registry::Nodes& nodes, NodeId parent, ZonePlan& plan) {
+  if (parent == NodeId()) return;
+  plan.overflow = true;
+  plan.parent = parent;
+  for (const auto& [id, node] : nodes) {
+    const Registration& r = node.registration;
+    if (r.role == NodeRole::kVoter) plan.upstreams.push_back({id, kVoterFirstTier, r.boot});
+  }
+}
+
 }  // namespace
 
 ZonePlan PlanZone(const Registry::Nodes& nodes, const Registration& self) {
@@ -134,6 +173,9 @@ ZonePlan PlanZone(const Registry::Nodes& nodes, const Registration& self) {
   const int voter_tier = older.size() < kZoneFanOut ? kVoterFirstTier : kVoterLastTier;
   for (const NodeId id : voters) plan.upstreams.push_back({id, voter_tier});
   plan.oldest = older.empty();
+  if (const auto own = nodes.find(self.id); plan.oldest && voters.empty() && own != nodes.end()) {
+    PreferFollowers(nodes, own->second.registration.parent, plan);
+  }
   if (plan.oldest) return plan;
   std::sort(older.begin(), older.end());
   const std::size_t parent = (older.size() - 1) / kZoneFanOut;
@@ -150,35 +192,57 @@ ZonePlan PlanOverflow(const Registry::Nodes& nodes, const Registration& self, st
   const auto parent = nodes.find(own->second.registration.parent);
   if (parent == nodes.end()) return plan;
   const RelayTree tree(nodes, fan_out);
-  const auto kept = tree.Kept(parent->first);
+  plan.parent = parent->first;
+  plan.sole_voter = tree.voters().size() == 1;
+  const auto kept = tree.Kept(plan.parent);
+  const int depth = tree.Depth(plan.parent);
   if (std::find(kept.begin(), kept.end(), &own->second) == kept.end()) {
     plan.upstreams = UpstreamsWithCapacity(tree, self.id);
-  } else if (parent->second.registration.role == NodeRole::kLearner) {
-    // It stays in the plan, so that it is suspended if it fails.
-    plan.upstreams.push_back({parent->first, kVoterFirstTier});
+  } else if (depth == 0) {
+    PreferFollowers(nodes, plan.parent, plan);
+  } else {
+    plan.upstreams = UpstreamsWithCapacity(tree, self.id);
+    std::erase_if(plan.upstreams, [depth](const auto& each) { return each.tier >= depth; });
+    plan.upstreams.push_back({plan.parent, depth});
+    plan.delay = kTurn * static_cast<Micros>(kFirstTurn + tree.Ahead(own->second.registration));
   }
+  for (auto& upstream : plan.upstreams) upstream.boot = nodes.at(upstream.id).registration.boot;
   return plan;
 }
 
-void ZonePreference::SetPlan(const ZonePlan& plan) {
+void ZonePreference::SetPlan(Time now, const ZonePlan& plan) {
+  plan_ = plan;
   std::vector<Preferred> next;
   for (const ZonePlan::Upstream& upstream : plan.upstreams) {
-    const auto known = std::find_if(preferred_.begin(), preferred_.end(), [&](const Preferred& p) {
-      return p.upstream.id == upstream.id;
+    Preferred& p = next.emplace_back();
+    const auto known = std::find_if(preferred_.begin(), preferred_.end(), [&](const auto& each) {
+      return each.upstream.id == upstream.id;
     });
-    next.push_back(known == preferred_.end() ? Preferred() : *known);
-    next.back().upstream = upstream;
+    if (known != preferred_.end()) {
+      p = *known;
+      preferred_.erase(known);
+    }
+    const bool restarted = p.upstream.boot != upstream.boot;
+    if (restarted) p.suspended_until = 0;
+    if (restarted || p.upstream.tier == kNone) p.listed_at = now;
+    p.upstream = upstream;
+  }
+  for (Preferred& p : preferred_) {
+    p.upstream.tier = kNone;
+    const bool recent = p.suspended_until != 0 && now < p.suspended_until + kSteadyService;
+    if (plan.overflow && recent) next.push_back(p);
   }
   preferred_ = std::move(next);
-  younger_ = plan.younger;
-  oldest_ = plan.oldest;
-  overflow_ = plan.overflow;
 }
 
 // The leader's work must not grow with the number of learners, so it feeds one of them at most.
 int ZonePreference::TierOf(const Preferred& preferred, NodeId leader) const {
-  if (preferred.upstream.id != leader) return preferred.upstream.tier;
-  return oldest_ ? kLeaderTier : kNone;
+  if (preferred.upstream.id != leader || plan_.sole_voter) return preferred.upstream.tier;
+  return plan_.oldest && !plan_.overflow ? kLeaderTier : kNone;
+}
+
+Time ZonePreference::DueAt(const Preferred& preferred) const {
+  return std::max(preferred.suspended_until, preferred.listed_at + plan_.delay);
 }
 
 int ZonePreference::Tier(NodeId id, NodeId leader) const {
@@ -187,41 +251,40 @@ int ZonePreference::Tier(NodeId id, NodeId leader) const {
 
 int ZonePreference::TierAt(Time now, NodeId id, NodeId leader) const {
   for (const Preferred& p : preferred_) {
-    if (p.upstream.id == id && p.suspended_until <= now) return TierOf(p, leader);
+    if (p.upstream.id == id && DueAt(p) <= now) return TierOf(p, leader);
   }
   return kNone;
 }
 
 Time ZonePreference::BetterAt(NodeId current, NodeId leader) const {
+  if (plan_.overflow && current != plan_.parent) return kNever;
   const int tier = Tier(current, leader);
   Time at = kNever;
   for (const Preferred& p : preferred_) {
-    if (TierOf(p, leader) < tier) at = std::min(at, p.suspended_until);
+    if (TierOf(p, leader) < tier) at = std::min(at, DueAt(p));
   }
   return at;
 }
 
 bool ZonePreference::IsYounger(NodeId id) const {
-  return std::binary_search(younger_.begin(), younger_.end(), id);
+  return std::binary_search(plan_.younger.begin(), plan_.younger.end(), id);
 }
 
 void ZonePreference::Rejected(Time now, NodeId id, bool unreachable) {
   // Long enough to time out on all planned upstreams, or they would be tried in turn for ever.
-  const Micros try_all = kAttemptMax * static_cast<Micros>(preferred_.size());
-  const Micros wait = unreachable ? std::max(kFailureSuspension, try_all) : kNotReadySuspension;
+  const Micros try_all = kAttemptMax * static_cast<Micros>(plan_.upstreams.size());
+  const Micros wait = unreachable ? std::max(kSuspensionMin, try_all) : kNotReadySuspension;
   for (Preferred& p : preferred_) {
-    if (p.upstream.id != id) continue;
-    p.suspended_until = std::max(p.suspended_until, now + (overflow_ ? wait << p.failures : wait));
-    if (overflow_) p.failures = std::min(p.failures + 1, kSuspensionDoublingsMax);
+    if (p.upstream.id != id || p.suspended_until > now + wait) continue;
+    p.suspended_until = now + std::max(wait, plan_.overflow ? p.suspension.Next() : 0);
   }
 }
 
 void ZonePreference::Failed(Time now, NodeId id, Micros served) {
   for (Preferred& p : preferred_) {
     if (p.upstream.id != id) continue;
-    if (served >= kSteadyService) p.failures = 0;
-    p.suspended_until = now + (kFailureSuspension << p.failures);
-    p.failures = std::min(p.failures + 1, kSuspensionDoublingsMax);
+    if (served >= kSteadyService) p.suspension.Reset();
+    p.suspended_until = now + p.suspension.Next();
   }
 }
 

@@ -1,8 +1,10 @@
 #pragma once
 
 #include <cstddef>
+#include <cstdint>
 #include <vector>
 
+#include "common/base/backoff.h"
 #include "common/base/ids.h"
 #include "common/base/time.h"
 #include "common/replica/registry/registry.h"
@@ -21,14 +23,18 @@ constexpr std::size_t kOverflowDepthMax = 3;  // hops from a voter that a plan w
 struct ZonePlan {
   struct Upstream {
     NodeId id;
-    int tier = 0;  // lower is better
+    int tier = 0;           // lower is better
+    std::int64_t boot = 0;  // in an overflow plan, a restart ends its suspension
   };
   std::vector<Upstream> upstreams{};
   bool oldest = false;            // of its zone's learners; only this one may follow the leader
   std::vector<NodeId> younger{};  // the learners of its zone that started later, sorted by ID
-  // The plan is of PlanOverflow. It only moves a learner that has a working upstream, because its
-  // learners are not known to reach each other or to be close.
+  // Such a plan only moves a learner that has a working upstream, because its nodes are not known
+  // to reach each other or to be close.
   bool overflow = false;
+  NodeId parent{};          // an overflow plan only moves a learner that still follows this node
+  bool sole_voter = false;  // the leader has no follower to send learners to
+  Micros delay = 0;         // for which an upstream must have been in the plan
 };
 
 // Plans for the learner `self`, which need not be registered. The zone's kZoneFanOut oldest
@@ -36,15 +42,20 @@ struct ZonePlan {
 //
 // The zone's learners form a tree, ordered by start time. Every learner computes the same tree from
 // the registry. A relay is always older than its subscribers, so the tree has no cycles, and a
-// learner that starts or restarts displaces no other.
+// learner that starts or restarts displaces no other. In a zone without voters, the oldest learner
+// gets an overflow plan that leads back to a follower.
 ZonePlan PlanZone(const Registry::Nodes& nodes, const Registration& self);
 
 // Plans for the learner `self`, which has no zone, from the upstreams that the registry shows.
 //
 // Each node keeps `fan_out` learners without a zone: first those that relay, then those that have
 // followed it longest. Any other learner prefers the nodes that feed fewer, nearest to the voters
-// first. It prefers only learners that stay where they are, so moves form no cycles. A learner that
-// starts, stops or moves displaces no relay. The plan is empty if `fan_out` is 0.
+// first. A learner that is kept prefers only those that are nearer to the voters than its upstream,
+// or a follower to the leader. So the tree fills level by level, and then no learner moves.
+//
+// Only learners that are kept can be preferred, and they only move up, so moves form no cycles. The
+// delay makes them take turns, so that they do not all move to the same spare place. The plan is
+// empty if `fan_out` is 0.
 ZonePlan PlanOverflow(const Registry::Nodes& nodes, const Registration& self, std::size_t fan_out);
 
 // ZonePreference ranks upstreams by a ZonePlan, and suspends the preference for those that have
@@ -53,8 +64,9 @@ class ZonePreference {
  public:
   static constexpr int kNone = 9;  // the tier of a node that is not preferred
 
-  // Keeps the suspensions of upstreams that stay in the plan.
-  void SetPlan(const ZonePlan& plan);
+  // Keeps the suspensions of upstreams that stay in the plan. An overflow plan also remembers
+  // those that leave it, because an unsteady node does so whenever it is full.
+  void SetPlan(Time now, const ZonePlan& plan);
 
   // Returns the node's tier while `leader` leads, whether or not it is suspended.
   int Tier(NodeId id, NodeId leader) const;
@@ -64,7 +76,7 @@ class ZonePreference {
   Time BetterAt(NodeId current, NodeId leader) const;
   // Returns whether `id` is a learner of this zone that started after this one.
   bool IsYounger(NodeId id) const;
-  bool overflow() const { return overflow_; }  // as in ZonePlan
+  bool overflow() const { return plan_.overflow; }  // as in ZonePlan
 
   // A connection attempt did not lead to a subscription. In an overflow plan that can be permanent,
   // so the suspension doubles each time.
@@ -74,17 +86,20 @@ class ZonePreference {
   void Failed(Time now, NodeId id, Micros served);
 
  private:
+  static constexpr Micros kSuspensionMin = 5 * kSecond;
+  static constexpr Micros kSuspensionMax = 80 * kSecond;
+
   struct Preferred {
-    ZonePlan::Upstream upstream;
+    ZonePlan::Upstream upstream{.id = NodeId(), .tier = kNone};  // kNone: it has left the plan
+    Time listed_at = 0;
     Time suspended_until = 0;
-    int failures = 0;
+    Backoff suspension{kSuspensionMin, kSuspensionMax};
   };
   int TierOf(const Preferred& preferred, NodeId leader) const;
+  Time DueAt(const Preferred& preferred) const;
 
+  ZonePlan plan_;
   std::vector<Preferred> preferred_;
-  std::vector<NodeId> younger_;
-  bool oldest_ = false;
-  bool overflow_ = false;
 };
 
 }  // namespace coppice::replica

@@ -84,9 +84,9 @@ TEST(ZonePreference, OnlyTheOldestLearnerPrefersTheLeaderAndOnlyAfterFollowers) 
   const NodeId leader(1);
   const NodeId follower(2);
   ZonePreference preference;
-  preference.SetPlan({{{leader, 0}, {follower, 0}}, /*oldest=*/false});
+  preference.SetPlan(0, {{{leader, 0}, {follower, 0}}, /*oldest=*/false});
   EXPECT_EQ(preference.Tier(leader, leader), ZonePreference::kNone);
-  preference.SetPlan({{{leader, 0}, {follower, 0}}, /*oldest=*/true});
+  preference.SetPlan(0, {{{leader, 0}, {follower, 0}}, /*oldest=*/true});
   EXPECT_LT(preference.Tier(leader, leader), ZonePreference::kNone);
   EXPECT_GT(preference.Tier(leader, leader), preference.Tier(follower, leader));
   EXPECT_EQ(preference.BetterAt(follower, leader), kNever);
@@ -96,7 +96,7 @@ TEST(ZonePreference, SilentUpstreamsStaySuspendedUntilAllHaveBeenTried) {
   ZonePlan plan;
   for (std::uint64_t id = 2; id < 11; ++id) plan.upstreams.push_back({NodeId(id), 0});
   ZonePreference preference;
-  preference.SetPlan(plan);
+  preference.SetPlan(0, plan);
   Time now = 1000 * kSecond;
   for (const auto& upstream : plan.upstreams) {
     preference.Rejected(now += 2 * kSecond, upstream.id, /*unreachable=*/true);
@@ -109,7 +109,7 @@ TEST(ZonePreference, SuspensionsDoubleUpToALimitAndSteadyServiceResetsThem) {
   ZonePreference preference;
   Time now = 1000 * kSecond;
   for (const int seconds : {5, 10, 20, 40, 80, 80}) {
-    preference.SetPlan({{{relay, 1}}});
+    preference.SetPlan(0, {{{relay, 1}}});
     preference.Failed(now, relay, kSecond);
     preference.Rejected(now, relay, /*unreachable=*/false);
     EXPECT_EQ(preference.TierAt(now, relay, NodeId(1)), ZonePreference::kNone);

@@ -17,7 +17,7 @@ namespace coppice::replica {
 // ZoneNetwork connects real tail sinks and sources on a fake clock, with a round trip of 2 ms
 // inside a zone and 60 ms between zones. Every 100 ms each learner sends a ReadIndex round, which
 // completes if its whole chain runs. All learners share one registry and have all voters in
-// --upstream. Those without a zone register their upstreams, and have a fan-out of kFanOut.
+// --upstream. They register their upstreams, and those without a zone have a fan-out of kFanOut.
 class ZoneNetwork {
  public:
   enum class Health : std::uint8_t { kRuns, kHangs, kDead };
@@ -196,7 +196,8 @@ class ZoneNetwork {
       At(parent, Delay(id, parent), [this, parent, subscribe] { ToSource(parent, subscribe); });
     }
     if (out.path) ToSource(id, TailSource::PathChanged{out.path->nodes, out.path->rooted});
-    if (out.upstream.value_or(0) != 0 && node.self.zone.empty()) {
+    ToSource(id, TailSource::LeaderIs{node.sink->leader(), node.sink->leader_term()});
+    if (out.upstream.value_or(0) != 0) {
       Registry::Node& record = registry_.at(Id(id));
       record.registration.parent = node.sink->upstream_id();
       record.version = ++registry_version_;
