@@ -41,12 +41,9 @@ import process_faults
 import read_lease_faults
 import replaced_voters
 import rig as rig_module
-from namespaces import Namespaces, why_unavailable
-from run_report import RunReport
-from support.fault_proxy import FaultProxy
-from support.namespaces import unshare
+from namespaces import INSIDE, enter_namespaces, inside, make_network
+from run_report import RunReport, markdown_table
 
-INSIDE = "COPPICE_CHAOS_INSIDE"  # set once we are in namespaces of our own: "yes", or why not
 HOSTILE = (hostile_apply.SCENARIOS + hostile_edge.SCENARIOS + hostile_misc.SCENARIOS
            + hostile_reads.SCENARIOS + hostile_store.SCENARIOS + hostile_watch.SCENARIOS)
 HOSTILE += [hostile_together.together(HOSTILE)]
@@ -88,28 +85,6 @@ def chosen(args):
         wanted = HOSTILE if args.hostile else [s for s in group if s.short or not args.short]
     able = [s for s in wanted if inside() or not s.needs_mounts]
     return able, [f"skip {s.name}: it needs mounts: {os.environ[INSIDE]}" for s in wanted if s not in able]
-
-
-def enter_namespaces():
-    """Runs this program again in namespaces of its own, if that is permitted; else returns."""
-    if INSIDE in os.environ:
-        return
-    why = why_unavailable()
-    os.environ[INSIDE] = why or "yes"
-    if not why:
-        # /run is `ip netns`'s, and of our own, so that nothing stays behind.
-        prepare = "mount -t tmpfs chaos /run && ip link set lo up && exec \"$@\""
-        os.execvp("unshare", [*unshare("--net", "--mount"), "sh", "-c", prepare, "sh", sys.executable, *sys.argv])
-
-
-def inside():
-    return os.environ.get(INSIDE) == "yes"
-
-
-def make_network(scenario):
-    if scenario.network == "any":
-        return Namespaces() if inside() else FaultProxy()
-    return FaultProxy() if scenario.network == "proxy" else None
 
 
 def share_out(scenarios, seconds):
@@ -174,10 +149,6 @@ def summary(results):
         rows.append(cells(result["name"], counts, f"{result.get('recovery', 0):.1f} s",
                           verdict + (", repeated with a longer load" if result.get("retried") else "")))
     return [*rows, cells("all", total, "", "")]
-
-
-def markdown_table(heading, *rows):
-    return "\n".join(f"| {' | '.join(row)} |" for row in (heading, ["---"] * len(heading), *rows))
 
 
 def main():

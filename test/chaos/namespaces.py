@@ -1,14 +1,19 @@
 """A network namespace for each process, joined by a router: partitions that drop packets silently.
 
-Needs network and mount namespaces of our own (main.py enters them), so that nothing here is seen by
+Needs network and mount namespaces of our own (enter_namespaces), so that nothing here is seen by
 the machine or outlives the run. Each process has 10.77.N.2 behind a veth pair; the router is our own
 namespace, where the load and the checks run. A pair is cut in one direction by a rule that makes its
 route a blackhole, as a firewall that drops would; a link is throttled by a token bucket.
 """
 
+import os
 import subprocess
+import sys
 
+from support.fault_proxy import FaultProxy
 from support.namespaces import unshare
+
+INSIDE = "COPPICE_CHAOS_INSIDE"  # set once we are in namespaces of our own: "yes", or why not
 
 
 def why_unavailable():
@@ -24,6 +29,28 @@ def why_unavailable():
         return done.stderr.strip().replace("\n", "; ") if done.returncode else ""
     except (OSError, subprocess.TimeoutExpired) as error:
         return str(error)
+
+
+def enter_namespaces():
+    """Runs this program again in namespaces of its own, if that is permitted; else returns."""
+    if INSIDE in os.environ:
+        return
+    why = why_unavailable()
+    os.environ[INSIDE] = why or "yes"
+    if not why:
+        # /run is `ip netns`'s, and of our own, so that nothing stays behind.
+        prepare = "mount -t tmpfs chaos /run && ip link set lo up && exec \"$@\""
+        os.execvp("unshare", [*unshare("--net", "--mount"), "sh", "-c", prepare, "sh", sys.executable, *sys.argv])
+
+
+def inside():
+    return os.environ.get(INSIDE) == "yes"
+
+
+def make_network(scenario):
+    if scenario.network == "any":
+        return Namespaces() if inside() else FaultProxy()
+    return FaultProxy() if scenario.network == "proxy" else None
 
 
 class Namespaces:

@@ -12,6 +12,10 @@ sys.path.append(os.path.join(harness.ROOT, "loadgen"))
 from measure.results import describe, provenance  # noqa: E402
 
 
+def markdown_table(heading, *rows):
+    return "\n".join(f"| {' | '.join(row)} |" for row in (heading, ["---"] * len(heading), *rows))
+
+
 class RunReport:
     """RunReport describes one run. Create it before the run: it notes the programs' commit, and checks the path."""
 

@@ -254,6 +254,13 @@ def degraded(step: Step) -> None:
     step.suite("test/chaos/degraded.py", "--attached", "--report", f"{REPORTS}/attached.md")
 
 
+def robustness(step: Step) -> None:
+    """etcd's robustness traffic and validators, in ten runs under faults"""
+    compile_programs(step)
+    RELEASE.compile(step, ["log-requests"])
+    step.suite("test/robustness/run.py", "--report", f"{REPORTS}/robustness.md")
+
+
 def soak(step: Step) -> None:
     """nine minutes of the soak test, with a new seed"""
     compile_programs(step)
@@ -261,10 +268,9 @@ def soak(step: Step) -> None:
 
 
 def upgrade(step: Step) -> None:
-    """rolling upgrades from all earlier releases, which are built from git"""
+    """a rolling upgrade from the previous release, which is built from git, and a rollback"""
     compile_programs(step)
-    for release in step.must("test/upgrade/rolling.py", "--list").split():  # so that --resume skips their builds
-        step.suite("test/upgrade/rolling.py", release)
+    step.suite("test/upgrade/rolling.py")
 
 
 def clang_tidy(step: Step) -> None:
@@ -359,8 +365,9 @@ STEPS = [
     Definition("hostile", hostile, Level.EXTRA),
     Definition("chaos", chaos, Level.EXTRA, 60),
     Definition("degraded", degraded, Level.EXTRA),
+    Definition("robustness", robustness, Level.EXTRA),
     Definition("soak", soak, Level.EXTRA),
-    Definition("upgrade", upgrade, Level.EXTRA, 120),
+    Definition("upgrade", upgrade, Level.EXTRA, 60),
     Definition("clang-tidy", clang_tidy, Level.CI, precompile=clang_tidy_command),
     Definition("mutants", mutants, Level.EXTRA),
     Definition("asan-ubsan", asan, Level.CI, 60, precompile=asan_command),

@@ -16,13 +16,18 @@ def program(package, name):
     """Returns the Path of the program `name` from `package`, or prints why it is unavailable and returns None."""
     if found := shutil.which(name):
         return Path(found)
+    return installed(package, name)
+
+
+def installed(package, name):
+    """Like program, but ignores PATH, which may have a version that is too old."""
     folder = Path(os.environ.get("COPPICE_CONDA_DIR") or Path(__file__).resolve().parents[2] / "build" / "conda")
     prefix = folder.resolve() / package
     problem = _install(package, prefix)
     if not problem and not os.access(prefix / "bin" / name, os.X_OK):
         problem = f"conda-forge's {package} has no such program"
     if problem:
-        print(f"{name} is not on PATH, and {problem}", flush=True)
+        print(f"no suitable {name} is on PATH, and {problem}", flush=True)
         return None
     return prefix / "bin" / name
 

@@ -1,0 +1,3 @@
+coppice_binary(log-requests
+  SOURCES log_requests.cc
+  DEPS check_log)
