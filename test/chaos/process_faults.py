@@ -21,10 +21,10 @@ FLUSHES = ("flush.before", "flush.after", "store.write", "store.sync")
 
 
 def rounds(rig, until, enough=lambda: True):
-    """0, 1, ... while there is time; at least once, and on until `enough` for ROUNDS_MAX at most."""
+    """Counts from rig.first_round while there is time; at least once, and on until `enough` for ROUNDS_MAX at most."""
     number = 0
     while number == 0 or time.monotonic() < until or (number < ROUNDS_MAX and not enough()):
-        yield number
+        yield rig.first_round + number
         number += 1
         time.sleep(rig.rng.uniform(0.1, 0.5))
 

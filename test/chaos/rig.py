@@ -110,6 +110,7 @@ class Rig:
         self.cluster = ChaosCluster(self.folder, network)
         self.network = network
         self.faults = {}  # what was done, and how often
+        self.first_round = 0  # many scenarios choose their fault by the round's number
         self.judges_attacks = True  # of hostile clients, each by itself
         self.expected = []  # (what must hold, whether it does)
         self.recovery_s = []

@@ -41,7 +41,7 @@ PROCESS_FAULTS = [scenario for scenario in process_faults.SCENARIOS
                   if scenario.name in ("kill-random", "kill-points", "stop-leader", "stop-read-index", "slow-disk")]
 NETWORK_FAULTS = network_faults.SCENARIOS
 
-FAULT_S = 8  # for each of a run's two scenarios, which then finish their round
+FAULT_S = 7  # for each of a run's two scenarios, which then finish their round
 QUIET_S = 1  # before and after the faults
 NODE_FLAGS = ["--watch-progress-notify-interval=100ms"]  # as in etcd's tests
 LEAST_PER_NODE = {"reads": 20, "writes": 10, "events": 100}
@@ -50,7 +50,7 @@ LEAST_PER_RUN = {"reads": 300, "past_reads": 10, "writes": 200}
 PLANTED = {"stale-read": ("linearization", "Failure: illegal"), "dropped-event": ("watch", "Failure: broke Reliable"),
            "empty-log": ("log", "Failure"), "cut-log": ("log", "Failure")}
 COUNTS = {"faults": "faults", "reads": "reads", "writes": "writes", "failed": "failed requests", "events": "events",
-          "logged": "logged requests"}
+          "logged": "logged requests", "status": "Status regressions"}
 
 
 @dataclasses.dataclass
@@ -88,6 +88,13 @@ def last_json(output: str) -> dict:
     return next((json.loads(line) for line in reversed(output.splitlines()) if line.startswith('{"')), {})
 
 
+def cut_off_readers(rig: Rig) -> None:
+    """Lets a learner and a proxy fall behind while their clients still reach them. Every run has this fault."""
+    side = [rig.rng.choice(rig.names(role)) for role in ("learner", "proxy")]
+    network_faults.cut(rig, side, network_faults.others(rig, *side))
+    network_faults.for_a_while(rig, "cut off", " ".join(side), 2, 3)
+
+
 def record(rig: Rig, run: Run, history: Path) -> dict:
     """Sends traffic during the faults. Returns the counts of each node's clients, and of those of `all` nodes."""
     nodes = [f"{node.name}={node.client}" for node in rig.cluster.nodes()]
@@ -98,14 +105,18 @@ def record(rig: Rig, run: Run, history: Path) -> dict:
             time.sleep(QUIET_S)
             for scenario in rig.rng.sample(run.scenarios, len(run.scenarios)):
                 before = sum(rig.faults.values())
+                rig.first_round = rig.rng.randrange(60)  # there is no time for all of a scenario's rounds
                 scenario.inject(rig, time.monotonic() + FAULT_S)
                 rig.heal()
                 assert sum(rig.faults.values()) > before, f"{scenario.name} injected no fault"
+            cut_off_readers(rig)
+            rig.heal()
             time.sleep(QUIET_S)
             output, _ = traffic.communicate(timeout=BACK_S)
         finally:
             traffic.kill()
     assert traffic.returncode == 0, "the traffic or a watch failed"
+    run.counts["status"] = output.count("status went back")
     return last_json(output)
 
 
@@ -144,6 +155,7 @@ def judge(rig: Rig, run: Run, history: Path) -> None:
     for name in rig.names():
         require_enough(name, by_node[name], LEAST_PER_NODE)
     require_enough("the run", run.counts, LEAST_PER_RUN)
+    assert not run.counts["status"] or any("killed" in what for what in rig.faults), "Status went back without a crash"
     unmet = [what for what, holds in rig.expected if not holds]
     assert not unmet, f"expected that {'; '.join(unmet)}"
 

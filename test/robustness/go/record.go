@@ -134,15 +134,32 @@ func sendTraffic(ctx context.Context, lg *zap.Logger, kind traffic.Traffic, sing
 			return err
 		}
 	}
-	compactions := traffic.RunCompactLoopParam{Period: traffic.CompactionDefault.Period, Finish: finish}
-	if err := traffic.SimulateCompactionTraffic(ctx, &loops, nil, all.endpoints, all.clients, kind, compactions); err != nil {
+	compactor, err := all.clients.NewClient(all.endpoints)
+	if err != nil {
 		return err
 	}
+	loops.Go(func() {
+		for !compact(ctx, kind, compactor, finish) {
+			fmt.Println("status went back")
+		}
+	})
 	fmt.Println("started")
-	_, err := io.Copy(io.Discard, os.Stdin)
+	_, err = io.Copy(io.Discard, os.Stdin)
 	close(finish)
 	loops.Wait()
 	return err
+}
+
+// compact runs etcd's compaction loop, and returns false if that ended because a node's Status reported a lower
+// revision than before. The loop panics then. A restarted Coppice node answers Status while it replays its log.
+func compact(ctx context.Context, kind traffic.Traffic, c *client.RecordingClient, finish <-chan struct{}) (finished bool) {
+	defer func() {
+		if cause := recover(); cause != nil && cause != "invalid argument to Int63n" {
+			panic(cause)
+		}
+	}()
+	kind.RunCompactLoop(ctx, c, traffic.RunCompactLoopParam{Period: traffic.CompactionDefault.Period, Finish: finish})
+	return true
 }
 
 func writeLast(ctx context.Context, all group) (int64, error) {
