@@ -18,7 +18,6 @@ constexpr Micros kRedialStranger = 5 * kSecond;  // one of another cluster, or r
 constexpr std::size_t kUnsentMax = 16U << 20;
 constexpr std::size_t kPeersMax = 200;  // that have dialed this voter; members always may
 constexpr int kReceiptVersion = 9;
-constexpr MinorVersion kApplyHealthVersion = 16;
 constexpr MinorVersion kClockVersion = 16;
 
 }  // namespace
@@ -232,11 +231,6 @@ void Peers::SendOver(io::Connection* connection, NodeId to, raft::Message messag
   if (connection == nullptr || connection->unsent_bytes() > kUnsentMax) {
     if (metrics_) metrics_->Dropped(to);
     return;
-  }
-  if (auto* const report = std::get_if<raft::HealthReport>(&message)) {
-    const MinorVersion version = connection->peer().version;
-    if (version < kHealthVersion) return;
-    if (version < kApplyHealthVersion) report->health = report->health.WithoutApply();
   }
   const std::size_t size = raft::EncodedSize(message);
   if (metrics_) metrics_->Sent(turns_.loop().now(), to, message, size);

@@ -31,9 +31,6 @@ constexpr MinorVersion kAuthVersion = 3;       // users and roles
 constexpr MinorVersion kReadLeasesVersion = 4;
 constexpr MinorVersion kAttachVersion = 7;  // entries that copy an etcd
 
-constexpr MinorVersion kHealthVersion = 9;  // voters report their health to the leader
-constexpr MinorVersion kFleetVersion = 16;  // messages whose size is independent of the fleet
-
 // Returns "0.N", or "unknown".
 std::string VersionName(MinorVersion version);
 

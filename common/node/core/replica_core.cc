@@ -252,7 +252,7 @@ void ReplicaCore::TakeArrived(Time now) {
 bool ReplicaCore::StepCatchUp(Time now) {
   const std::optional<Index> needed = std::exchange(from_log_.needs_state, std::nullopt);
   if (catch_up_ == nullptr) return false;
-  const Index skip_to = skips_ahead_ ? std::min(meter_.front(), applier_.given()) : Index();
+  const Index skip_to = verdict_.skips_ahead ? std::min(meter_.front(), applier_.given()) : Index();
   const bool installs = snapshots_.Step(now, {needed, skip_to}, *log_, *catch_up_);
   applier_.Hold(installs);
   if (!installs || applier_.lent()) return false;
@@ -318,8 +318,7 @@ void ReplicaCore::StepLog(Time now) {
   to_log_.stuck = applier_.stuck();
   to_log_.failing = applier_.failing();
   to_log_.lag = meter_.lag();
-  to_log_.verdict = status_.JudgeLag(log_->standing());
-  skips_ahead_ = to_log_.verdict.skips_ahead;
+  to_log_.verdict = verdict_ = status_.JudgeLag(log_->standing());
   read_leases_.BeforeLog(now, *log_, LeaseProgress(), to_log_);
   log_->Step(now, std::exchange(to_log_, {}), from_log_);
   applier_.KeepMemoryLimit(log_->standing().keeps_memory_limit);

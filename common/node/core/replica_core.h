@@ -111,6 +111,7 @@ class ReplicaCore final : public CorePort, private io::TurnTask {
   Index applied() const { return applier_.applied(); }
   Term applied_term() const { return applier_.applied_term(); }
   const Applier& applier() const { return applier_; }
+  const LagVerdict& lag_verdict() const { return verdict_; }
 
  private:
   void OnTurn(Time now) override;
@@ -153,7 +154,7 @@ class ReplicaCore final : public CorePort, private io::TurnTask {
   StoreUpkeep upkeep_;
   Applier applier_;
   LagMeter meter_{options_.gate.election_timeout};
-  bool skips_ahead_ = false;  // as in LagVerdict
+  LagVerdict verdict_;
   SnapshotPlanner snapshots_{options_.memory, options_.learner, machine_, applier_};
   replica::ReadGate gate_;
   std::atomic<Micros> round_trip_{0};  // the gate's, for the I/O loops

@@ -17,7 +17,6 @@ namespace coppice::node {
 // The memory and disk space that a node has for a snapshot.
 struct SnapshotRoom {
   std::uint64_t index_bytes = 0;  // 0: no limit
-  bool strict = false;            // a replay does not fit, although the log is complete
   std::uint64_t disk_bytes = 0;   // 0: no limit
 };
 
