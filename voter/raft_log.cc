@@ -113,7 +113,6 @@ void RaftLog::Step(Time now, Input input, Output& output) {
   if (attach_.refused()) return departure_.Exit(EX_CONFIG);
   if (now >= sample_at_) SampleMetrics(now);
   const bool takes_entries = input.verdict.takes_entries;
-  attach_.SetClusterVersion(input.version);
   TakeInput(now, std::move(input));
   std::vector<raft::Input> from_peers = peers_.TakeArrived();
   NoteSenders(now, from_peers);

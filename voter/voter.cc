@@ -299,6 +299,7 @@ node::StoreTier::Options Voter::TierOptions() const {
   options.core.refresh_alone = kRefreshAlone;
   options.core.judge_contact = LeaderContact(options_.election_timeout, kRefreshAlone);
   options.core.gate.election_timeout = options_.election_timeout;
+  options.core.slow_wait = raft::SlowDelay(options_.election_timeout);
   options.core.apply.stall_max = options_.election_timeout;
   options.core.apply.floor = floor_.get();
   options.core.apply.mark = mark_.get();

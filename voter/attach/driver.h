@@ -61,7 +61,6 @@ class Driver {
   void RoundBegan(std::uint64_t id) {
     if (attached_) input_.rounds.push_back(id);
   }
-  void SetClusterVersion(MinorVersion version) { replica_.version = version; }
   void Ask(std::vector<node::EtcdQuestion> questions);
   // After each step of Raft. While attached, it takes the confirmed rounds out of `done`.
   void Step(Time now, voter::RaftDriver::Output& done, node::Log::Output& output) {

@@ -32,9 +32,8 @@ struct Replica {
   std::uint64_t value_bytes = 0;  // on average
   std::size_t voters = 0;
   bool has_alarm = false;
-  std::uint32_t etcd_alarms = 0;           // api::AlarmBits that the Monitor has repeated
-  MinorVersion version = kUnknownVersion;  // of the cluster
-  std::string memory_shortage;             // mvcc::Store::MemoryShortage
+  std::uint32_t etcd_alarms = 0;  // api::AlarmBits that the Monitor has repeated
+  std::string memory_shortage;    // mvcc::Store::MemoryShortage
 
   mvcc::AttachMode mode() const { return state.mode; }
 };

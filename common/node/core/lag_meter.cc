@@ -2,13 +2,7 @@
 
 #include <optional>
 
-#include "common/raft/health.h"
-
 namespace coppice::node {
-
-bool LagMeter::IsSlow(Micros wait) const {
-  return wait >= raft::SlowDelay(election_timeout_);
-}
 
 void LagMeter::Reported(Time now, Index applied) {
   if (applied < front_ && now < reported_at_ + kReportValid) return;
@@ -19,7 +13,7 @@ void LagMeter::Reported(Time now, Index applied) {
 void LagMeter::Applying(Time now, Index applied, Index committed) {
   committed_ = committed;
   if (const std::optional<Micros> took = to_committed_.Step(now, applied, committed)) {
-    slow_waits_ = IsSlow(*took) ? slow_waits_ + *took : 0;
+    slow_waits_ = *took >= slow_wait_ ? slow_waits_ + *took : 0;
     lag_.slow_wait = *took;
   }
 }
@@ -28,9 +22,9 @@ void LagMeter::Step(Time now, const Input& input) {
   Applying(now, input.applied, committed_);
   lag_.wait = to_committed_.wait();
   lag_.wait_max = to_committed_.recent_max();
-  if (!IsSlow(lag_.wait_max)) slow_waits_ = 0;
+  if (lag_.wait_max < slow_wait_) slow_waits_ = 0;
   lag_.slow_for = slow_waits_;
-  if (IsSlow(lag_.wait)) {
+  if (lag_.wait >= slow_wait_) {
     lag_.slow_for += lag_.wait;
     lag_.slow_wait = lag_.wait;
   }

@@ -21,7 +21,8 @@ class LagMeter {
     bool was_ready = true;     // if not, catching up is a replay, and is forgotten once it ends
   };
 
-  explicit LagMeter(Micros election_timeout) : election_timeout_(election_timeout) {}
+  // A wait of `slow_wait` or more is slow.
+  explicit LagMeter(Micros slow_wait) : slow_wait_(slow_wait) {}
 
   // A voter has applied this entry.
   void Reported(Time now, Index applied);
@@ -30,14 +31,11 @@ class LagMeter {
   // Call it about once a second or more often.
   void Step(Time now, const Input& input);
 
-  Micros election_timeout() const { return election_timeout_; }
   const Lag& lag() const { return lag_; }
   Index front() const { return front_; }  // what the most advanced voter has applied
 
  private:
-  bool IsSlow(Micros wait) const;
-
-  const Micros election_timeout_;
+  const Micros slow_wait_;
   Index committed_;
   Index front_;
   Time reported_at_ = 0;

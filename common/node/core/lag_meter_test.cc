@@ -34,7 +34,7 @@ struct LagMeterTest : testing::Test {
   }
   bool slow() const { return trouble == Trouble::kSlow; }
 
-  LagMeter meter{kSecond};
+  LagMeter meter{400 * kMillisecond};
   Time now = kSecond;
   std::uint64_t others = 0;
   std::uint64_t own = 0;

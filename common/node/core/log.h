@@ -54,7 +54,6 @@ class Log {
     bool failing = false;           // and not only because it stalls (Applier::failing)
     Lag lag;
     LagVerdict verdict;
-    MinorVersion version = kOwnVersion;  // of the cluster
   };
   // What the log has for the turn.
   struct Output {

@@ -44,7 +44,7 @@ ReplicaCore::ReplicaCore(process::Runtime& runtime, mvcc::Store& store, const Op
       sessions_({options.cluster_id, options.token_ttl,
                  [&runtime] { return runtime.host().RandomBytes(auth::kTokenKeyBytes); }}),
       board_(machine_.registry()),
-      status_(options_, {machine_, applier_, gate_, enrollment_, read_leases_, meter_}, board_,
+      status_(options_, {machine_, applier_, gate_, enrollment_, read_leases_}, board_,
               runtime.host()) {}
 
 template <typename F>
@@ -196,19 +196,6 @@ void ReplicaCore::AwaitErased() {
 
 // --- A turn.
 
-template <typename F>
-void ReplicaCore::TimeApply(Index committed, F apply) {
-  if (committed == applied()) return apply();
-  const auto note = [&](WaitStage stage) {
-    const Time now = runtime_.host().clock().Now();
-    waits_.Set(now, WaitPath::kAll, stage);
-    meter_.Applying(now, applied(), committed);
-  };
-  note(WaitStage::kApply);
-  apply();
-  note(WaitStage::kNone);
-}
-
 void ReplicaCore::OnTurn(Time now) {
   if (catch_up_ != nullptr && catch_up_->moving()) {
     if (!catch_up_->move_done()) return;  // the loop goes on serving its connections
@@ -243,19 +230,15 @@ void ReplicaCore::OnTurn(Time now) {
 void ReplicaCore::TakeArrived(Time now) {
   TailServer::Arrived arrived = tail_.BeginTurn();
   std::move(arrived.rounds.begin(), arrived.rounds.end(), std::back_inserter(to_gate_));
-  if (arrived.applied != Index(0)) meter_.Reported(now, arrived.applied);
+  if (arrived.applied != Index(0)) status_.meter().Reported(now, arrived.applied);
   for (const replica::RenewBundle& bundle : arrived.renewals) enrollment_.Received(now, bundle);
   read_leases_.BeginTurn(now, std::move(arrived.read_leases));
 }
 
 // Returns true if a snapshot is to be installed at the end of this turn.
 bool ReplicaCore::StepCatchUp(Time now) {
-  const std::optional<Index> needed = std::exchange(from_log_.needs_state, std::nullopt);
-  if (catch_up_ == nullptr) return false;
-  const Index skip_to = verdict_.skips_ahead ? std::min(meter_.front(), applier_.given()) : Index();
-  const bool installs = snapshots_.Step(now, {needed, skip_to}, *log_, *catch_up_);
-  applier_.Hold(installs);
-  if (!installs || applier_.lent()) return false;
+  const SnapshotPlanner::Input input{std::exchange(from_log_.needs_state, {}), status_.skip_to()};
+  if (catch_up_ == nullptr || !snapshots_.Step(now, input, *log_, *catch_up_)) return false;
   const char* const why = snapshots_.WhyReopen(*catch_up_);
   if (why != nullptr) options_.reopen(why);
   return why == nullptr;
@@ -314,11 +297,7 @@ void ReplicaCore::StepLog(Time now) {
                           to_log_);
   StepLessor(now);
   StepSessions(now);
-  to_log_.version = board_.facts().cluster_version;
-  to_log_.stuck = applier_.stuck();
-  to_log_.failing = applier_.failing();
-  to_log_.lag = meter_.lag();
-  to_log_.verdict = verdict_ = status_.JudgeLag(log_->standing());
+  status_.TellLag(log_->standing(), to_log_);
   read_leases_.BeforeLog(now, *log_, LeaseProgress(), to_log_);
   log_->Step(now, std::exchange(to_log_, {}), from_log_);
   applier_.KeepMemoryLimit(log_->standing().keeps_memory_limit);

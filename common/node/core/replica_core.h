@@ -15,7 +15,6 @@
 #include "common/node/core/cache_sizer.h"
 #include "common/node/core/enrollment.h"
 #include "common/node/core/facts_board.h"
-#include "common/node/core/lag_meter.h"
 #include "common/node/core/log.h"
 #include "common/node/core/peer_admission.h"
 #include "common/node/core/snapshot_planner.h"
@@ -42,7 +41,6 @@ namespace coppice::node {
 class ReplicaCore final : public CorePort, private io::TurnTask {
  public:
   struct Options : StatusPublisher::Options {
-    replica::ReadGateConfig gate;
     // A voter without learners that follow it keeps itself this fresh; 0: as any.
     Micros refresh_alone = 0;
     Micros token_ttl = 300 * kSecond;
@@ -111,7 +109,7 @@ class ReplicaCore final : public CorePort, private io::TurnTask {
   Index applied() const { return applier_.applied(); }
   Term applied_term() const { return applier_.applied_term(); }
   const Applier& applier() const { return applier_; }
-  const LagVerdict& lag_verdict() const { return verdict_; }
+  const LagVerdict& lag_verdict() const { return status_.verdict(); }
 
  private:
   void OnTurn(Time now) override;
@@ -129,7 +127,17 @@ class ReplicaCore final : public CorePort, private io::TurnTask {
   void StepGate(Time now);
   ReadLeases::Progress LeaseProgress() const { return {applied(), gate_.fresh_as_of()}; }
   template <typename F>
-  void TimeApply(Index committed, F apply);
+  void TimeApply(Index committed, F apply) {
+    if (committed == applied()) return apply();
+    const auto note = [&](WaitStage stage) {
+      const Time now = runtime_.host().clock().Now();
+      waits_.Set(now, WaitPath::kAll, stage);
+      status_.meter().Applying(now, applied(), committed);
+    };
+    note(WaitStage::kApply);
+    apply();
+    note(WaitStage::kNone);
+  }
   void TellRegistry(const replica::RegistryChangesPtr& changes);
   void Reply();
   void TellFacts(Time now);
@@ -153,8 +161,6 @@ class ReplicaCore final : public CorePort, private io::TurnTask {
   Revision published_ = 0;  // the newest revision that a batch added
   StoreUpkeep upkeep_;
   Applier applier_;
-  LagMeter meter_{options_.gate.election_timeout};
-  LagVerdict verdict_;
   SnapshotPlanner snapshots_{options_.memory, options_.learner, machine_, applier_};
   replica::ReadGate gate_;
   std::atomic<Micros> round_trip_{0};  // the gate's, for the I/O loops

@@ -64,10 +64,10 @@ bool SnapshotPlanner::Step(Time now, const Input& input, const Log& log, CatchUp
   } else if (now >= ask_at_ && input.skip_to > applier_.applied()) {
     want(Reason::kSlow, input.skip_to, room_to_grow + machine_.store().Memory().index);
   }
-  if (catch_up.fetched() == nullptr) return false;
   const Log::Takes takes = Takes(log, catch_up);
-  if (takes == Log::Takes::kNever) catch_up.Drop();
-  return takes == Log::Takes::kNow;
+  if (takes == Log::Takes::kNever && catch_up.fetched() != nullptr) catch_up.Drop();
+  applier_.Hold(takes == Log::Takes::kNow);
+  return takes == Log::Takes::kNow && !applier_.lent();
 }
 
 void SnapshotPlanner::BeginMove(Log& log, CatchUp& catch_up) const {

@@ -28,13 +28,13 @@ class SnapshotPlanner {
 
   // All arguments outlive this.
   SnapshotPlanner(const MemoryPlan& memory, bool learner, const state::Machine& machine,
-                  const Applier& applier)
+                  Applier& applier)
       : memory_(memory), learner_(learner), machine_(machine), applier_(applier) {}
 
   // Before the first Step. `finder` outlives the last one.
   void SetSourceFinder(SourceFinder& finder) { finder_ = &finder; }
-  // Steps `catch_up`. Returns true if the fetched snapshot is to be installed, or the store to be
-  // discarded, as soon as the applier's worker has given the store back.
+  // Steps `catch_up`. Returns true if the fetched snapshot is to be installed now, or the store to
+  // be discarded. It holds the applier while only its worker stands in the way.
   bool Step(Time now, const Input& input, const Log& log, CatchUp& catch_up);
   // After Step has returned true: why the node must close and open again for it, or null.
   const char* WhyReopen(const CatchUp& catch_up) const;
@@ -58,7 +58,7 @@ class SnapshotPlanner {
   const MemoryPlan& memory_;
   const bool learner_;
   const state::Machine& machine_;
-  const Applier& applier_;
+  Applier& applier_;
   SourceFinder* finder_ = nullptr;
   // `truncated`, while the finder searches. A voter repeats it only once per election timeout.
   std::optional<Index> awaits_sources_;

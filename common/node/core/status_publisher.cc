@@ -25,7 +25,7 @@ void StatusPublisher::ForwardingDown(int loop, Time since) {
 
 void StatusPublisher::RoundAnswered(Time now, const replica::ReadRoundReply& answer) {
   board_.SetRoundIndex(answer.index);
-  from_.meter.Reported(now, answer.index - std::min(answer.unapplied, answer.index.value()));
+  meter_.Reported(now, answer.index - std::min(answer.unapplied, answer.index.value()));
 }
 
 void StatusPublisher::StepJoin(Time now, const Log& log, const CatchUp* catch_up) {
@@ -92,38 +92,47 @@ void StatusPublisher::MeasureLag(Time now, const Log::Standing& standing, const 
   // The hang detector watches a long command on the worker thread.
   const bool working = applier.lent() && !applier.stuck();
   awaits_etcd_ = standing.attached && contact.cut_off != nullptr && contact.has_leader;
-  from_.meter.Step(now, {.applied = applier.applied(),
-                         .pending = (behind && !working && contact.has_leader) || needs_snapshot_,
-                         .awaits_etcd = awaits_etcd_,
-                         .was_ready = said_ready_});
+  meter_.Step(now, {.applied = applier.applied(),
+                    .pending = (behind && !working && contact.has_leader) || needs_snapshot_,
+                    .awaits_etcd = awaits_etcd_,
+                    .was_ready = said_ready_});
 }
 
-LagVerdict StatusPublisher::JudgeLag(const Log::Standing& standing) const {
+void StatusPublisher::JudgeLag(const Log::Standing& standing) {
   const Applier& applier = from_.applier;
   const std::uint64_t overflow = applier.overflow_bytes();
-  return DecideLag({.lag = from_.meter.lag(),
-                    .before = board_.facts().condition.trouble,
-                    .election_timeout = from_.meter.election_timeout(),
-                    .leads = standing.leads,
-                    .applied_in_term = applier.applied_term() >= standing.term,
-                    .overflow_bytes = overflow,
-                    .store_bytes = overflow == 0 ? 0 : from_.machine.store().HistoryBytes(),
-                    .log_free_bytes = standing.log_free_bytes,
-                    .stuck = applier.stuck(),
-                    .apply_fails = applier.failing(),
-                    .log_full = standing.log_full,
-                    .needs_snapshot = needs_snapshot_,
-                    .etcd_unreachable = awaits_etcd_ && standing.etcd_unreachable && had_round_});
+  verdict_ =
+      DecideLag({.lag = meter_.lag(),
+                 .before = verdict_.trouble,
+                 .election_timeout = options_.gate.election_timeout,
+                 .leads = standing.leads,
+                 .applied_in_term = applier.applied_term() >= standing.term,
+                 .overflow_bytes = overflow,
+                 .store_bytes = overflow == 0 ? 0 : from_.machine.store().HistoryBytes(),
+                 .log_free_bytes = standing.log_free_bytes,
+                 .stuck = applier.stuck(),
+                 .apply_fails = applier.failing(),
+                 .log_full = standing.log_full,
+                 .needs_snapshot = needs_snapshot_,
+                 .etcd_unreachable = awaits_etcd_ && standing.etcd_unreachable && had_round_});
 }
 
-void StatusPublisher::WarnIfSlow(Time now, const LagVerdict& verdict) {
-  const bool lasts = verdict.hand_over != LagVerdict::HandOver::kNo;
-  if (!lasts || options_.learner || from_.applier.stuck() || now < warn_at_) return;
+void StatusPublisher::TellLag(const Log::Standing& standing, Log::Input& to_log) {
+  JudgeLag(standing);
+  to_log.stuck = from_.applier.stuck();
+  to_log.failing = from_.applier.failing();
+  to_log.lag = meter_.lag();
+  to_log.verdict = verdict_;
+}
+
+void StatusPublisher::WarnIfSlow(Time now) {
+  const bool lasts = verdict_.hand_over != LagVerdict::HandOver::kNo;
+  if (!lasts || from_.applier.stuck() || now < warn_at_) return;
   warn_at_ = now + WaitTimes::kWarningInterval;
   COPPICE_LOG(kWarn,
               "committed entries wait {} ms to be applied: check this voter's CPU and disk. A "
               "leader hands over if another voter is faster",
-              from_.meter.lag().slow_wait / kMillisecond);
+              meter_.lag().slow_wait / kMillisecond);
 }
 
 Evidence StatusPublisher::Collect(Time now, const Log& log, const Log::Standing& standing) {
@@ -137,8 +146,8 @@ Evidence StatusPublisher::Collect(Time now, const Log& log, const Log::Standing&
   caught_up_once_ = caught_up_once_ || had_round_ || (registered && !gave_up);
   const Contact contact = JudgeContact(now, log, standing);
   MeasureLag(now, standing, contact);
-  const LagVerdict verdict = JudgeLag(standing);
-  WarnIfSlow(now, verdict);
+  JudgeLag(standing);
+  WarnIfSlow(now);
   return {.contact = contact,
           .knows_leader = standing.leader != NodeId(),
           .had_round = had_round_,
@@ -146,7 +155,7 @@ Evidence StatusPublisher::Collect(Time now, const Log& log, const Log::Standing&
           .had_data = caught_up_once_,
           .below_rules_floor = !had_round_ && applier.applied() < start_floor_,
           .below_served_mark = recovery_.pending(),
-          .trouble = verdict.trouble,
+          .trouble = verdict_.trouble,
           .apply_blocked = applier.stuck() || needs_snapshot_,
           .attached = standing.attached || mvcc::IsAttached(from_.machine.attachment()),
           .recent_round = now < from_.gate.last_confirmed() + kSlowEtcdMax,

@@ -35,6 +35,8 @@ class StatusPublisher {
     bool learner = false;           // for Facts
     bool from_snapshot = false;     // the store was restored, or fetched from another node
     std::uint64_t quota_bytes = 0;  // for Facts
+    replica::ReadGateConfig gate{};
+    Micros slow_wait = kNever;  // LagMeter's; a learner has no use for it
     std::function<Contact(const ContactEvidence&)> judge_contact;  // the role's
   };
   struct Sources {
@@ -43,7 +45,6 @@ class StatusPublisher {
     const replica::ReadGate& gate;
     const Enrollment& enrollment;
     const ReadLeases& read_leases;
-    LagMeter& meter;
   };
 
   // All arguments outlive this.
@@ -59,10 +60,16 @@ class StatusPublisher {
   void ForwardingDown(int loop, Time since);  // as in CorePort
   void RoundAnswered(Time now, const replica::ReadRoundReply& answer);
   // The newest entry that this node or, as far as it knows, a voter has applied.
-  Index applied_anywhere() const { return std::max(from_.applier.applied(), from_.meter.front()); }
+  Index applied_anywhere() const { return std::max(from_.applier.applied(), meter_.front()); }
 
-  // By the measurements of the last Update, and the applier's present state.
-  LagVerdict JudgeLag(const Log::Standing& standing) const;
+  LagMeter& meter() { return meter_; }
+  // Judges by the measurements of the last Update, and the applier's present state.
+  void TellLag(const Log::Standing& standing, Log::Input& to_log);
+  const LagVerdict& verdict() const { return verdict_; }  // the last one
+  // The least entry that this node is to skip to; 0: it is not to skip.
+  Index skip_to() const {
+    return verdict_.skips_ahead ? std::min(meter_.front(), from_.applier.given()) : Index();
+  }
 
   // Before each Update. `catch_up` may be null.
   void StepJoin(Time now, const Log& log, const CatchUp* catch_up);
@@ -76,7 +83,8 @@ class StatusPublisher {
   SnapshotProgress ReplayProgress(const Log& log);
   Contact JudgeContact(Time now, const Log& log, const Log::Standing& standing) const;
   void MeasureLag(Time now, const Log::Standing& standing, const Contact& contact);
-  void WarnIfSlow(Time now, const LagVerdict& verdict);
+  void JudgeLag(const Log::Standing& standing);
+  void WarnIfSlow(Time now);
   Evidence Collect(Time now, const Log& log, const Log::Standing& standing);
   bool Publish(Time now, const TurnFacts& turn);
   void LogChange(const Condition& before, const Facts& next);
@@ -97,6 +105,8 @@ class StatusPublisher {
   Time warn_at_ = 0;             // at the earliest
   bool needs_snapshot_ = false;  // these two as of the last Update
   bool awaits_etcd_ = false;
+  LagMeter meter_{options_.slow_wait};
+  LagVerdict verdict_;
   JoinProgress join_;
   std::optional<Index> replay_from_;     // while ReplayProgress reports a replay
   std::map<int, Time> forwarding_down_;  // since when, by I/O loop
