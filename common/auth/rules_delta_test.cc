@@ -68,7 +68,7 @@ TEST_F(RulesDelta, AfterAMissedOneChangesNothing) {
   EXPECT_FALSE(Send(missed, rules.now, first));
   EXPECT_FALSE(Send(before, rules.now, second));
   EXPECT_EQ(proxy->index, before->index);
-  EXPECT_EQ(first.index, before->index);
+  EXPECT_EQ(first.base->index, before->index);
 }
 
 TEST_F(RulesDelta, ConnectionsAtOneIndexShareTheirRules) {

@@ -143,8 +143,8 @@ def fill(cluster, args):
         expected["stamps"] = stamps(cluster, "v1", stamped[0]["header"]["revision"])
         assert all(change["time"] for change in expected["stamps"])
     cluster.kill("v1")  # its last write is only in the log
-    if args.crash:  # so the registry still lists every learner and proxy
-        for name in cluster.config["names"][1:]:
+    if args.crash:  # so the registry still lists them; l1 flushes its store
+        for name in ("l2", "p1", "p2", "v2", "v3"):
             cluster.kill(name)
         for name in ("l2", "p2"):  # these never return
             cluster.forget(name)
