@@ -142,7 +142,7 @@ coppice_library(api_watch_edge
 
 coppice_test(api_watch_test
   SOURCES watch/watch_session_many_test.cc watch/watch_session_rights_test.cc
-          watch/watch_session_test.cc
+          watch/watch_session_namespace_test.cc watch/watch_session_test.cc
   DEPS api_watch)
 
 coppice_test(api_watch_edge_test

@@ -84,6 +84,29 @@ def large_responses_are_whole(site):
                 (key, key) for key in wanted]
 
 
+def a_large_revision_arrives_in_slices(site):
+    wanted = [b"%01000d" % i for i in range(3072)]
+    for at in range(0, len(wanted), 128):
+        call(site.a, "Txn", {"success": [{"request_put": {"key": b64(key)}} for key in wanted[at:at + 128]]})
+    create = {"create_request": dict(ALL, prev_kv=True)}
+    with stubs.channel(site.a) as channel, contextlib.closing(
+            websocket.create_connection(f"ws://{site.a}/v3/watch", timeout=60, skip_utf8_validation=True)) as socket:
+        socket.send(json.dumps(create))
+        assert json.loads(socket.recv())["result"]["created"]
+        watches = [stubs.ask(channel, "Watch", "Watch", {"create_request": dict(ALL, prev_kv=True, fragment=fragment)})
+                   for fragment in (False, True)]
+        assert all(next(watch).created for watch in watches)
+        call(site.a, "DeleteRange", ALL)
+        put(site.a, "next")
+        for watch in watches:
+            events = []
+            while len(events) <= len(wanted):
+                events += [(event.kv.key, event.prev_kv.key) for event in next(watch).events]
+            assert events == [(key, key) for key in wanted] + [(b"next", b"")]
+        events = json.loads(socket.recv())["result"]["events"]
+        assert [base64.b64decode(event["prev_kv"]["key"]) for event in events] == wanted
+
+
 def locks_and_elections_are_inside(site):
     leases = [call(site.a, "LeaseGrant", {"TTL": 600})["ID"] for _ in range(2)]
     for name in ("job", ""):
@@ -211,8 +234,9 @@ def main():
     with listeners.cluster_with(options, 1, 1, 2, flags) as (cluster, addresses):
         for name in ("v1", "l1", "p1"):
             site = Site(cluster, addresses, name)
-            for case in (two_namespaces_share_no_key, large_responses_are_whole, locks_and_elections_are_inside,
-                         the_gateway_and_websocket_are_inside, calls_about_all_keys_are_refused, the_tool_works_inside):
+            for case in (two_namespaces_share_no_key, large_responses_are_whole, a_large_revision_arrives_in_slices,
+                         locks_and_elections_are_inside, the_gateway_and_websocket_are_inside,
+                         calls_about_all_keys_are_refused, the_tool_works_inside):
                 clear(site)
                 results.case(f"{name}: {case.__name__.replace('_', ' ')}", case, site)
         results.each([syncing_stays_in_the_namespace, watches_share_a_subscription], cluster, addresses)

@@ -239,21 +239,21 @@ TEST(StrippedEvents, AreSharedByNamespaceAndReleasedAfterTheTurn) {
   EXPECT_EQ(memory.used(), 0U);
 }
 
-TEST(StrippedEvents, LoopsMakeALargeRevisionOnce) {
+TEST(StrippedEvents, LoopsShareASliceOfALargeRevision) {
   Budget budget(64U << 20);
   const mvcc::EventMemory memory({.step = 1000}, budget);
   const auto full = PutAndDelete("/a/", 5000);
   StrippedEvents first_loop(memory);
-  const auto stripped = first_loop.Of(full, "/a/");
-  int made = 0;
-  const auto make = [&] {
-    ++made;
-    return PutAndDelete("a/", 5000);
-  };
-  EXPECT_EQ(memory.Derive(full, 3, make), stripped);
-  EXPECT_EQ(made, 0);
-  EXPECT_NE(memory.Derive(full, 1, make), stripped);
-  EXPECT_EQ(made, 1);
+  StrippedEvents second_loop(memory);
+  const SharedBytes slice = first_loop.SliceOf(full, "/a/", full->begin(1), full->end(1));
+  etcdserverpb::WatchResponse response;
+  ASSERT_TRUE(response.ParseFromString(std::string(slice.view())));
+  ASSERT_EQ(response.events_size(), 1);
+  EXPECT_EQ(response.events(0).kv().key(), "k");
+  EXPECT_EQ(response.events(0).prev_kv().key(), "k");
+  EXPECT_EQ(second_loop.SliceOf(full, "/a/", full->begin(1), full->end(1)).view().data(),
+            slice.view().data());
+  EXPECT_LT(memory.used(), full->bytes.size());
 }
 
 }  // namespace

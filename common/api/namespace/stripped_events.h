@@ -2,9 +2,11 @@
 
 #include <cstddef>
 #include <string_view>
+#include <tuple>
 #include <utility>
 
 #include "absl/container/flat_hash_map.h"
+#include "common/base/shared_bytes.h"
 #include "common/mvcc/types/watch_source.h"
 
 namespace coppice::api {
@@ -17,6 +19,11 @@ class StrippedEvents {
 
   // All keys of `events` are inside the namespace. The result is valid until the next call.
   const mvcc::EncodedEventsPtr& Of(const mvcc::EncodedEventsPtr& events, std::string_view prefix);
+  // Whether `bytes` are too many to strip in one turn. Such events are taken by SliceOf instead.
+  bool NeedsSlices(std::size_t bytes) const { return bytes > memory_.limits().step; }
+  // Returns the whole events between those offsets. They keep their size (StreamStripper).
+  SharedBytes SliceOf(const mvcc::EncodedEventsPtr& events, std::string_view prefix,
+                      std::size_t begin, std::size_t end);
   // Releases all events. The owner calls it in each turn.
   void Clear() {
     if (!kept_.empty()) kept_.clear();
@@ -29,9 +36,13 @@ class StrippedEvents {
     mvcc::EncodedEventsPtr stripped;
   };
 
+  // The prefix's size, because the events have only one prefix of each size; and a slice's offsets.
+  using Key = std::tuple<const mvcc::EncodedEvents*, std::size_t, std::size_t, std::size_t>;
+
+  const mvcc::EncodedEventsPtr& Keep(const Key& key, Pair pair);
+
   const mvcc::EventMemory memory_;
-  // By the prefix's size, because the events have only one prefix of each size.
-  absl::flat_hash_map<std::pair<const mvcc::EncodedEvents*, std::size_t>, Pair> kept_;
+  absl::flat_hash_map<Key, Pair> kept_;
   std::size_t kept_bytes_ = 0;
 };
 

@@ -73,13 +73,14 @@ struct FakeOut final : WatchOut {
   void AppendPart(std::string_view part) override {
     parts.append(part);
     parts_left -= part.size();
-    unsent += part.size();
+    if (fills) unsent += part.size();
     if (parts_left != 0) return;
     const std::string_view whole = parts;
     Write({&whole, 1});
   }
   std::size_t unsent_bytes() const override { return unsent; }
   void WantPoll() override { want_poll = true; }
+  void WantDrained() override { want_drained = true; }
   std::vector<Response> Take() { return std::exchange(responses, {}); }
 
   std::vector<Response> responses;
@@ -88,6 +89,8 @@ struct FakeOut final : WatchOut {
   std::size_t parts_left = 0;
   std::string parts;
   bool want_poll = false;
+  bool want_drained = false;
+  bool fills = true;
 };
 
 class WatchSessionTest : public testing::Test {

@@ -103,6 +103,14 @@ class WatchEdge::Stream final : public WatchOut,
     if (finished_ || std::exchange(queued, true)) return;
     edge_.to_poll_.push_back(weak_from_this());
   }
+  void WantDrained() override {
+    if (std::exchange(wants_drained_, true)) return;
+    edge_.loop_.RunAt(edge_.loop_.now(), [this, weak = weak_from_this()] {
+      if (weak.expired() || finished_) return;
+      wants_drained_ = false;
+      edge_.OnDrained(call_);
+    });
+  }
 
   void Count(const mvcc::KeyRange& range, const mvcc::EncodedEvents& events) override {
     if (!finished_) RaiseOwnRevision(call_, events.revision);
@@ -202,6 +210,7 @@ class WatchEdge::Stream final : public WatchOut,
   Time checked_at_ = 0;   // by CheckPause
   bool charged_ = false;  // the first of `unadmitted`
   bool finished_ = false;
+  bool wants_drained_ = false;
   std::uint64_t written_ = 0;  // bytes
   std::uint64_t sent_ = 0;     // of those, at the last MeasureStall
   std::uint64_t due_ = 0;      // what sent_ has to reach

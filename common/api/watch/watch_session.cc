@@ -4,7 +4,6 @@
 #include <utility>
 
 #include "common/api/namespace/rewrite.h"
-#include "common/api/namespace/stripped_events.h"
 #include "common/base/check.h"
 #include "common/base/mutant.h"
 
@@ -45,7 +44,8 @@ WatchSession::WatchSession(const WatchSessionOptions& options, mvcc::WatchSource
       out_(out),
       rng_(options.seed),
       now_(now),
-      writer_({options.response_bytes_max, options.unsent_bytes_max, options.shared_bytes_min},
+      writer_({options.response_bytes_max, options.unsent_bytes_max, options.shared_bytes_min,
+               options.key_namespace, options.stripped},
               header, out, *this, now_) {}
 
 void WatchSession::OnMessage(Time now, std::string_view message) {
@@ -286,9 +286,7 @@ void WatchSession::OnEvents(mvcc::Watcher& watcher, const mvcc::EncodedEventsPtr
   out_.Count(source_.RangeOf(watcher), *events);
   watcher.flags &= static_cast<std::uint8_t>(~kQuiet);
   if ((watcher.flags & kFuture) != 0) Started(watcher);
-  const std::string_view prefix = options_.key_namespace;
-  writer_.AddEvents(watcher, prefix.empty() ? events : options_.stripped->Of(events, prefix),
-                    (watcher.flags & kFragment) != 0, source_.MoreFollows());
+  writer_.AddEvents(watcher, events, (watcher.flags & kFragment) != 0, source_.MoreFollows());
 }
 
 void WatchSession::Pause(Time now) {

@@ -17,8 +17,6 @@
 
 namespace coppice::api {
 
-class StrippedEvents;
-
 struct WatchSessionOptions {
   std::size_t response_bytes_max = (3U << 19) + (512U << 10);  // beyond this `fragment` splits
   std::size_t unsent_bytes_max = 256U << 10;                   // then its watchers fall behind

@@ -5,6 +5,7 @@
 #include <utility>
 
 #include "absl/container/inlined_vector.h"
+#include "common/api/namespace/stripped_events.h"
 #include "common/base/coding.h"
 #include "common/base/mutant.h"
 
@@ -52,12 +53,16 @@ void WatchWriter::Send(Revision revision, const Response& response) {
   if (sink_.writable && full()) Block();
 }
 
-void WatchWriter::AddEvents(mvcc::Watcher& watcher, const mvcc::EncodedEventsPtr& events,
+void WatchWriter::AddEvents(mvcc::Watcher& watcher, const mvcc::EncodedEventsPtr& full_keys,
                             bool may_fragment, bool more_follows) {
+  const std::string_view prefix = limits_.key_namespace;
+  const bool sliced = !prefix.empty() && limits_.stripped->NeedsSlices(full_keys->bytes.size());
+  const mvcc::EncodedEventsPtr& events =
+      prefix.empty() || sliced ? full_keys : limits_.stripped->Of(full_keys, prefix);
   const bool fragments = may_fragment && events->bytes.size() >= limits_.response_bytes_max / 2;
-  if (fragments || events->bytes.size() > limits_.unsent_bytes_max) {
+  if (sliced || fragments || events->bytes.size() > limits_.unsent_bytes_max) {
     Flush();
-    return BeginLarge(watcher, events, may_fragment);
+    return BeginLarge(watcher, events, may_fragment, sliced);
   }
   watcher.floor = events->revision;
   if (gathered_.watch_id != watcher.id ||
@@ -102,8 +107,12 @@ void WatchWriter::SendEvents(std::int64_t watch_id,
 }
 
 void WatchWriter::BeginLarge(mvcc::Watcher& watcher, const mvcc::EncodedEventsPtr& events,
-                             bool fragments) {
-  large_ = {.watch_id = watcher.id, .watcher = &watcher, .fragments = fragments, .events = events};
+                             bool fragments, bool strips) {
+  large_ = {.watch_id = watcher.id,
+            .watcher = &watcher,
+            .fragments = fragments,
+            .strips = strips,
+            .events = events};
   if (!fragments) {
     const WatchIdField id(watcher.id);
     BeginResponse(out_, {HeaderOf(events->revision), id.bytes()}, events->bytes.size());
@@ -114,16 +123,14 @@ void WatchWriter::BeginLarge(mvcc::Watcher& watcher, const mvcc::EncodedEventsPt
 bool WatchWriter::ContinueLarge() {
   Large& large = *large_;
   const std::size_t end = large.fragments ? large.events->size() : large.events->bytes.size();
-  while (large.next < end) {
+  for (std::size_t sent = 0; large.next < end;) {
     if (full()) return false;
-    if (large.fragments) {
-      SendFragment(large);
-      continue;
+    // A client of the gateway takes a whole message without becoming full.
+    if (large.strips && sent >= limits_.unsent_bytes_max) {
+      out_.WantDrained();
+      return false;
     }
-    const std::string_view part =
-        std::string_view(large.events->bytes).substr(large.next, kPartBytes);
-    out_.AppendShared({large.events, part});
-    large.next += part.size();
+    sent += large.fragments ? SendFragment(large) : SendPart(large);
   }
   if (large.watcher != nullptr) large.watcher->floor = large.events->revision;
   large_.reset();
@@ -134,12 +141,33 @@ bool WatchWriter::ContinueLarge() {
 
 SharedBytes WatchWriter::RestOfMessage() const {
   if (!large_ || large_->fragments) return {};
-  return {large_->events, std::string_view(large_->events->bytes).substr(large_->next)};
+  const std::size_t end = large_->events->bytes.size();
+  if (large_->strips && limits_.stripped->NeedsSlices(end - large_->next)) return {};
+  return SliceOf(*large_, large_->next, end);
+}
+
+SharedBytes WatchWriter::SliceOf(const Large& large, std::size_t begin, std::size_t end) const {
+  if (large.strips)
+    return limits_.stripped->SliceOf(large.events, limits_.key_namespace, begin, end);
+  return {large.events, std::string_view(large.events->bytes).substr(begin, end - begin)};
+}
+
+std::size_t WatchWriter::SendPart(Large& large) {
+  const std::size_t begin = large.next;
+  large.next = std::min(begin + kPartBytes, large.events->bytes.size());
+  if (large.strips) {  // up to the end of an event
+    const auto offset = [](std::uint32_t end) -> std::size_t {
+      return end & ~mvcc::EncodedEvents::kDeleteMark;
+    };
+    large.next = offset(*std::ranges::lower_bound(large.events->ends, large.next, {}, offset));
+  }
+  out_.AppendShared(SliceOf(large, begin, large.next));
+  return large.next - begin;
 }
 
 // As etcd's sendFragments: as many events as stay below the limit, one at least; every response but
 // the last says `fragment`, and that only the revision before is complete.
-void WatchWriter::SendFragment(Large& large) {
+std::size_t WatchWriter::SendFragment(Large& large) {
   constexpr std::array<char, 2> kFlag{static_cast<char>(WireTag(kFragmentField, WireType::kVarint)),
                                       1};
   const mvcc::EncodedEvents& events = *large.events;
@@ -155,8 +183,9 @@ void WatchWriter::SendFragment(Large& large) {
   const std::string_view header = HeaderOf(more ? events.revision - 1 : events.revision);
   const std::size_t size = events.end(last) - begin;
   BeginResponse(out_, {header, id.bytes(), {kFlag.data(), more ? kFlag.size() : 0}}, size);
-  out_.AppendShared({large.events, std::string_view(events.bytes).substr(begin, size)});
+  out_.AppendShared(SliceOf(large, begin, begin + size));
   large.next = last + 1;
+  return size;
 }
 
 void WatchWriter::Block() {

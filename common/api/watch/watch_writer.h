@@ -13,6 +13,8 @@
 
 namespace coppice::api {
 
+class StrippedEvents;
+
 // Where a session's responses go.
 class WatchOut {
  public:
@@ -26,7 +28,8 @@ class WatchOut {
   // WatchSession::OnProgressRequest.
   virtual bool ProbeRevision() { return false; }
   virtual std::size_t unsent_bytes() const = 0;
-  virtual void WantPoll() = 0;  // call Poll before the turn ends
+  virtual void WantPoll() = 0;   // call Poll before the turn ends
+  virtual void WantDrained() {}  // call OnDrained in a later turn, although the stream has room
   // For accounting: these events are about to be written for a watch of `range`.
   virtual void Count(const mvcc::KeyRange& /*range*/, const mvcc::EncodedEvents& /*events*/) {}
 };
@@ -43,6 +46,8 @@ class WatchWriter {
     std::size_t response_bytes_max = 0;
     std::size_t unsent_bytes_max = 0;
     std::size_t shared_bytes_min = 0;
+    std::string_view key_namespace{};
+    StrippedEvents* stripped = nullptr;
   };
   struct Response {
     std::int64_t watch_id = 0;
@@ -59,8 +64,8 @@ class WatchWriter {
 
   // `revision`: of its header.
   void Send(Revision revision, const Response& response);
-  // If `more_follows`, the events may be held until Flush.
-  void AddEvents(mvcc::Watcher& watcher, const mvcc::EncodedEventsPtr& events, bool may_fragment,
+  // `full_keys` loses its namespace here. If `more_follows`, the events may be held until Flush.
+  void AddEvents(mvcc::Watcher& watcher, const mvcc::EncodedEventsPtr& full_keys, bool may_fragment,
                  bool more_follows);
   void Flush() {
     if (!gathered_.revisions.empty()) SendGathered();
@@ -87,6 +92,7 @@ class WatchWriter {
     std::int64_t watch_id = 0;
     mvcc::Watcher* watcher = nullptr;  // null: it is gone
     bool fragments = false;            // else parts of one message
+    bool strips = false;               // the events have full keys, until a slice of them is sent
     mvcc::EncodedEventsPtr events{};
     std::size_t next = 0;  // what to send next: an event, or a byte of a part
   };
@@ -94,8 +100,12 @@ class WatchWriter {
   void SendGathered();
   void SendEvents(std::int64_t watch_id, std::span<const mvcc::EncodedEventsPtr> revisions,
                   std::size_t bytes);
-  void BeginLarge(mvcc::Watcher& watcher, const mvcc::EncodedEventsPtr& events, bool fragments);
-  void SendFragment(Large& large);
+  void BeginLarge(mvcc::Watcher& watcher, const mvcc::EncodedEventsPtr& events, bool fragments,
+                  bool strips);
+  // These two return how many bytes of events they have sent.
+  std::size_t SendPart(Large& large);
+  std::size_t SendFragment(Large& large);
+  SharedBytes SliceOf(const Large& large, std::size_t begin, std::size_t end) const;
   std::string_view HeaderOf(Revision revision);
   bool full() const { return out_.unsent_bytes() >= limits_.unsent_bytes_max; }
 

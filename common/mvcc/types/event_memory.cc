@@ -91,14 +91,6 @@ struct EventMemory::State {
   alignas(64) std::atomic<std::int64_t> excess{0};
   std::atomic<std::uint64_t> pauses{0};
 
-  struct Derived {
-    std::mutex mutex;  // protects the rest, and is held while large events are derived
-    std::weak_ptr<const EncodedEvents> from;
-    std::size_t variant = 0;
-    std::weak_ptr<const EncodedEvents> result;
-  };
-  Derived derived;  // the last ones
-
   std::mutex mutex;  // protects the rest
   std::set<std::uint64_t> tickets;
   std::uint64_t last_ticket = 0;
@@ -155,20 +147,6 @@ EncodedEventsPtr EventMemory::Intern(EncodedEventsPtr events) const {
   if (events->bytes.size() < state_->shared) return events;
   EncodedEventsPtr found = state_->FindOrList(events);
   return found != nullptr && found->bytes == events->bytes ? found : events;
-}
-
-EncodedEventsPtr EventMemory::Derive(const EncodedEventsPtr& events, std::size_t variant,
-                                     absl::FunctionRef<EncodedEventsPtr()> make) const {
-  if (state_ == nullptr || events->bytes.size() <= state_->step) return Intern(make());
-  State::Derived& last = state_->derived;
-  const std::lock_guard lock(last.mutex);
-  EncodedEventsPtr result = last.result.lock();
-  if (result != nullptr && last.from.lock() == events && last.variant == variant) return result;
-  result = Intern(make());
-  last.from = events;
-  last.variant = variant;
-  last.result = result;
-  return result;
 }
 
 std::size_t EventMemory::used() const {

@@ -4,7 +4,6 @@
 #include <cstdint>
 #include <memory>
 
-#include "absl/functional/function_ref.h"
 #include "common/base/budget.h"
 #include "common/base/time.h"
 
@@ -85,11 +84,6 @@ class EventMemory {
   // freed. A source calls this before a sink or another thread sees them. Idempotent; null is
   // allowed.
   EncodedEventsPtr Intern(EncodedEventsPtr events) const;
-
-  // Returns Intern(make()), where `make` computes the same from `events` for the same `variant`.
-  // Events larger than a step are derived once and shared. Other threads block meanwhile.
-  EncodedEventsPtr Derive(const EncodedEventsPtr& events, std::size_t variant,
-                          absl::FunctionRef<EncodedEventsPtr()> make) const;
 
   // Large revisions have to wait, and stalled receivers are disconnected.
   bool is_short() const;
