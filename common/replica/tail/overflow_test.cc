@@ -266,6 +266,17 @@ TEST(OverflowPlan, LeavesOutLearnersOnLoopbackOrInAZoneAndCanBeTurnedOff) {
   EXPECT_EQ(t.Choices(3), 0U);
 }
 
+TEST(OverflowPlan, LearnersLeaveARelayThatHasTooManyLevelsBelowItToMove) {
+  RegisteredTree t;
+  t.Add(2, 1);
+  t.Add(3, 2);
+  t.Add(4, 1);
+  t.Add(5, 4);
+  t.Add(6, 5);
+  EXPECT_EQ(t.Choices(4), 0U);
+  EXPECT_EQ(t.Choices(6), 1U);
+}
+
 TEST(OverflowPlan, CountsTheLearnersBelowTowardsTheDepthAndToleratesCycles) {
   RegisteredTree t;
   t.Add(2, 1);

@@ -65,11 +65,16 @@ class RelayTree {
     }
     return height;
   }
-  // The hops from `id` to a voter, or kDepthUnknown if there are more, or no path is known.
+  bool IsKept(const Node& node) const {
+    return std::ranges::count(Kept(node.registration.parent), &node) != 0;
+  }
+  // The hops from `id` to a voter. kDepthUnknown if there are more, or if one of them is not kept:
+  // a learner that has too many levels below it can only leave after they have.
   int Depth(NodeId id) const {
     int depth = 0;
     for (auto at = nodes_.find(id); at != nodes_.end() && depth < kDepthUnknown; ++depth) {
       if (at->second.registration.role == NodeRole::kVoter) return depth;
+      if (!IsKept(at->second)) break;
       at = nodes_.find(at->second.registration.parent);
     }
     return kDepthUnknown;
@@ -194,9 +199,8 @@ ZonePlan PlanOverflow(const Registry::Nodes& nodes, const Registration& self, st
   const RelayTree tree(nodes, fan_out);
   plan.parent = parent->first;
   plan.sole_voter = tree.voters().size() == 1;
-  const auto kept = tree.Kept(plan.parent);
   const int depth = tree.Depth(plan.parent);
-  if (std::find(kept.begin(), kept.end(), &own->second) == kept.end()) {
+  if (!tree.IsKept(own->second)) {
     plan.upstreams = UpstreamsWithCapacity(tree, self.id);
   } else if (depth == 0) {
     PreferFollowers(nodes, plan.parent, plan);
