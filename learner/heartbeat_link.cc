@@ -11,12 +11,10 @@ HeartbeatLink::HeartbeatLink(io::Turns& turns, io::Transport& transport,
 }
 
 void HeartbeatLink::DialNext() {
-  constexpr Micros kRedialPause = 300 * kMillisecond;
+  const Micros pause = dials_ == 0 ? 0 : links::Link::kStartupPauseMax;
   const api::Url& url = addresses_[dials_ % addresses_.size()];
-  const links::Link::Options options{.host = url.host,
-                                     .port = url.port,
-                                     .redial = false,
-                                     .first_pause = dials_ == 0 ? 0 : kRedialPause};
+  const links::Link::Options options{
+      .host = url.host, .port = url.port, .redial = false, .first_pause = pause};
   ++dials_;
   ready_ = false;
   links::Link::Observer& observer = *this;

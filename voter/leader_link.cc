@@ -9,12 +9,7 @@ using replica::ReadGate;
 void LeaderLink::SetLeader(const PeerAddress* leader) {
   link_.reset();
   if (leader == nullptr) return;
-  links::Link::Options address;
-  address.host = leader->host;
-  address.port = leader->port;
-  address.alternates = leader->alternates;
-  address.node_id = leader->id.value();
-  address.connection_class = io::ConnectionClass::kTail;
+  const links::Link::Options address = leader->LinkFor(io::ConnectionClass::kTail);
   link_ =
       std::make_unique<links::Link>(turns_.loop(), transport_, address, *this, Rng(rng_.Next()));
   link_->Start();

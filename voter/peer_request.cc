@@ -10,12 +10,7 @@ PeerRequest::PeerRequest(io::Loop& loop, io::Transport& transport, const PeerAdd
       what_(std::move(what)),
       done_(std::move(done)),
       status_(MakeStatus(StatusCode::kDeadlineExceeded, "it does not answer")) {
-  links::Link::Options address;
-  address.host = peer.host;
-  address.port = peer.port;
-  address.alternates = peer.alternates;
-  address.node_id = peer.id.value();
-  address.connection_class = io::ConnectionClass::kRequest;
+  links::Link::Options address = peer.LinkFor(io::ConnectionClass::kRequest);
   address.redial = false;
   links::Backend::Observer& observer = *this;
   backend_.emplace(loop_, transport, address, observer, rng);

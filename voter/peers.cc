@@ -11,48 +11,27 @@
 namespace coppice::voter {
 namespace {
 
-constexpr Micros kRedialMin = 20 * kMillisecond;
-constexpr Micros kRedialMax = 500 * kMillisecond;
 constexpr Micros kRedialStranger = 5 * kSecond;  // one of another cluster, or release
 // More than this unsent: the peer does not keep up, and what is sent now would only be late.
 constexpr std::size_t kUnsentMax = 16U << 20;
 constexpr std::size_t kPeersMax = 200;  // that have dialed this voter; members always may
-constexpr int kReceiptVersion = 9;
-constexpr MinorVersion kApplyHealthVersion = 16;
-constexpr MinorVersion kClockVersion = 16;
 
 }  // namespace
 
-class Peers::Outgoing final : public io::ConnectionHandler {
+class Peers::Outgoing final : public links::Link::Observer {
  public:
-  Outgoing(Peers& peers, PeerAddress address) : peers_(peers), address_(std::move(address)) {}
-  ~Outgoing() override { *alive_ = false; }
+  Outgoing(Peers& peers, PeerAddress address)
+      : peers_(peers),
+        address_(std::move(address)),
+        link_(std::in_place, peers.turns_.loop(), peers.transport_,
+              address_.LinkFor(io::ConnectionClass::kRaft), *this, Rng(peers.rng_.Next())) {}
 
   void Dial() {
-    timer_ = 0;
-    dialing_ = true;
-    peers_.transport_.DialAny(address_.destination(), io::ConnectionClass::kRaft, *this,
-                              [this, alive = alive_](const io::DialFailure& failure) {
-                                if (!*alive) return;
-                                const bool stranger =
-                                    failure.status.code() == StatusCode::kFailedPrecondition;
-                                if (stranger) backoff_ = kRedialStranger;
-                                OnFailure(failure);
-                              });
+    if (link_) link_->Start();
   }
+  void Stop() { link_.reset(); }
 
-  void Stop() {
-    stopped_ = true;
-    if (timer_ != 0) peers_.turns_.loop().Cancel(timer_);
-    if (connection_ != nullptr) {
-      connection_->Close(MakeStatus(StatusCode::kUnavailable, "this process is stopping"));
-    }
-  }
-
-  void OnOpen(io::Connection& connection) override {
-    dialing_ = false;
-    connection_ = &connection;
-    if (stopped_) return Stop();
+  void OnUp(links::Link& link, io::Connection& connection) override {
     greeted_ = false;
     ++peers_.changes_;
     const std::uint64_t boot = connection.peer().boot_nonce;
@@ -66,48 +45,50 @@ class Peers::Outgoing final : public io::ConnectionHandler {
     }
     // One that was alone when the cluster began asks nobody before it starts with an empty disk.
     if (!Recognize(peers_.directories_, connection)) ++peers_.changes_;
-    peers_.SendClock(connection_);
+    peers_.SendClock(link.connection());
   }
-  void OnFrame(io::Connection& connection, const io::Frame& frame) override {
+  void OnFrame(links::Link& link, const io::Frame& frame) override {
     // From one that does not know where to dial this voter.
     if (frame.type == io::FrameType::kRaft || ReadReceipt(frame)) {
-      return peers_.Take(address_.id, frame, connection);
+      return peers_.Take(address_.id, frame, *link.connection());
     }
-    if (!ListensToUs(frame)) return;
-    greeted_ = true;
-    backoff_ = kRedialMin;
+    const auto known_as = ReadKnownAs(frame);
+    if (!known_as) return;
+    greeted_ = ListensToUs(*known_as);
+    // An immediate redial shows whether the process is gone, which starts an election early.
+    link.RedialAfter(greeted_ ? 0 : links::Link::kPauseMax);
   }
-  void OnClosed(io::Connection& /*connection*/, const Status& reason) override {
-    connection_ = nullptr;
+  void OnDown(links::Link& /*link*/, const Status& reason) override {
     ++peers_.changes_;
-    if (stopped_) return;
     was_connected_ = true;
-    if (!greeted_) return OnFailure({reason, false});
+    if (!greeted_) return Complain(reason);
     COPPICE_LOG(kInfo, "lost the connection to voter {}: {}", address_.name, MessageOf(reason));
-    Dial();
+  }
+  void OnFailed(links::Link& link, const Status& reason) override {
+    if (reason.code() == StatusCode::kFailedPrecondition) link.RedialAfter(kRedialStranger);
+    if (!link.refused()) return Complain(reason);
+    if (std::exchange(was_connected_, false)) peers_.Arrived(raft::PeerGone{address_.id});
   }
 
   void Send(raft::Message message) {
-    peers_.SendOver(connection_, address_.id, std::move(message));
+    peers_.SendOver(connection(), address_.id, std::move(message));
   }
-  Micros round_trip() const { return connection_ == nullptr ? 0 : connection_->round_trip(); }
-  io::Connection* connection() const { return connection_; }
-  bool connected() const { return connection_ != nullptr; }
+  Micros round_trip() const { return connected() ? connection()->round_trip() : 0; }
+  io::Connection* connection() const { return link_ ? link_->connection() : nullptr; }
+  bool connected() const { return connection() != nullptr; }
   MinorVersion version() const {
-    return connected() ? connection_->peer().version : kUnknownVersion;
+    return connected() ? connection()->peer().version : kUnknownVersion;
   }
   // Whether connected() has changed since the last call.
   bool SampleChange() { return std::exchange(sampled_connected_, connected()) != connected(); }
-  bool idle() const { return connection_ == nullptr && !dialing_; }
   const PeerAddress& address() const { return address_; }
 
  private:
   // This voter was admitted with its directory: that another one is known can only be where more
   // voters have lost their disks than may.
-  bool ListensToUs(const io::Frame& frame) {
-    const auto known_as = ReadKnownAs(frame);
-    if (!known_as || *known_as == peers_.directories_.own()) return known_as.has_value();
-    if (*known_as == kRemovedVoter) {
+  bool ListensToUs(std::uint64_t known_as) {
+    if (known_as == peers_.directories_.own()) return true;
+    if (known_as == kRemovedVoter) {
       peers_.removed_ = true;
       peers_.turns_.Now();
       return false;
@@ -120,36 +101,20 @@ class Peers::Outgoing final : public io::ConnectionHandler {
     return false;
   }
 
-  void OnFailure(const io::DialFailure& failure) {
-    dialing_ = false;
-    if (stopped_) return;
-    if (failure.refused && was_connected_) {
-      was_connected_ = false;
-      peers_.Arrived(raft::PeerGone{address_.id});
-    }
-    if (!failure.refused && MessageOf(failure.status) != last_failure_) {
-      last_failure_ = MessageOf(failure.status);
-      COPPICE_LOG(kWarn, "cannot connect to voter {}: {}", address_.name, last_failure_);
-    }
-    const Micros wait = backoff_ + static_cast<Micros>(peers_.rng_.Below(kRedialMin));
-    backoff_ = std::min(backoff_ * 2, kRedialMax);
-    io::Loop& loop = peers_.turns_.loop();
-    timer_ = loop.RunAt(loop.now() + wait, [this] { Dial(); });
+  void Complain(const Status& reason) {
+    if (MessageOf(reason) == last_failure_) return;
+    last_failure_ = MessageOf(reason);
+    COPPICE_LOG(kWarn, "cannot connect to voter {}: {}", address_.name, last_failure_);
   }
 
   Peers& peers_;
   const PeerAddress address_;
-  std::shared_ptr<bool> alive_ = std::make_shared<bool>(true);
-  io::Connection* connection_ = nullptr;
   std::uint64_t boot_nonce_ = 0;
-  bool dialing_ = false;
   bool greeted_ = false;  // the peer listens to this connection
-  bool stopped_ = false;
   bool was_connected_ = false;
   bool sampled_connected_ = false;
   std::string last_failure_;
-  Micros backoff_ = kRedialMin;
-  io::Loop::TimerId timer_ = 0;
+  std::optional<links::Link> link_;  // empty once stopped
 };
 
 class Peers::Incoming final : public io::ConnectionHandler {
@@ -233,11 +198,6 @@ void Peers::SendOver(io::Connection* connection, NodeId to, raft::Message messag
     if (metrics_) metrics_->Dropped(to);
     return;
   }
-  if (auto* const report = std::get_if<raft::HealthReport>(&message)) {
-    const MinorVersion version = connection->peer().version;
-    if (version < kHealthVersion) return;
-    if (version < kApplyHealthVersion) report->health = report->health.WithoutApply();
-  }
   const std::size_t size = raft::EncodedSize(message);
   if (metrics_) metrics_->Sent(turns_.loop().now(), to, message, size);
   io::Frame frame;
@@ -249,10 +209,7 @@ void Peers::SendOver(io::Connection* connection, NodeId to, raft::Message messag
 }
 
 void Peers::SendClock(io::Connection* connection) {
-  if (connection == nullptr || connection->peer().version < kClockVersion ||
-      connection->unsent_bytes() > kUnsentMax) {
-    return;
-  }
+  if (connection == nullptr || connection->unsent_bytes() > kUnsentMax) return;
   std::string wall;
   PutLe(wall, clock_.UnixMicros());
   io::Frame frame;
@@ -297,14 +254,9 @@ void Peers::SetRemoved(const std::vector<NodeId>& removed) {
 }
 
 void Peers::SetMembers(const std::vector<PeerAddress>& peers) {
-  std::erase_if(leaving_, [](const auto& peer) { return peer->idle(); });
   for (auto it = outgoing_.begin(); it != outgoing_.end();) {
     const bool stays = std::find(peers.begin(), peers.end(), it->second->address()) != peers.end();
-    if (!stays) {
-      it->second->Stop();
-      clocks_.Forget(it->first);
-      leaving_.push_back(std::move(it->second));
-    }
+    if (!stays) clocks_.Forget(it->first);
     it = stays ? std::next(it) : outgoing_.erase(it);
   }
   for (const PeerAddress& peer : peers) {
@@ -323,6 +275,7 @@ void Peers::Start() {
 
 void Peers::Stop() {
   for (auto& [id, peer] : outgoing_) peer->Stop();
+  ++changes_;
 }
 
 void Peers::Send(NodeId to, raft::Message message) {
@@ -332,14 +285,10 @@ void Peers::Send(NodeId to, raft::Message message) {
     it->second->Send(std::move(message));
 }
 
-// Earlier releases ignore a receipt only on a connection that they have dialed. A peer has none if
-// its log does not know this voter yet.
+// A peer has dialed no connection if its log does not know this voter yet.
 void Peers::Send(NodeId to, const Receipt& receipt) {
   io::Connection* connection = incoming_.contains(to) ? incoming_.at(to)->connection() : nullptr;
-  if (connection == nullptr && Connected(to)) {
-    connection = outgoing_.at(to)->connection();
-    if (connection->peer().version < kReceiptVersion) return;
-  }
+  if (connection == nullptr && Connected(to)) connection = outgoing_.at(to)->connection();
   if (connection != nullptr && connection->unsent_bytes() <= kUnsentMax)
     SendReceipt(receipt, *connection);
 }

@@ -98,7 +98,6 @@ class Peers final : public RaftSender {
   std::uint64_t changes_ = 0;
   std::map<NodeId, std::unique_ptr<Outgoing>> outgoing_;
   std::map<NodeId, std::unique_ptr<Incoming>> incoming_;
-  std::vector<std::unique_ptr<Outgoing>> leaving_;  // of those that are no members any more
   std::vector<NodeId> removed_members_;
   const std::unique_ptr<Farewell> farewell_;
   std::optional<PeerMetrics> metrics_;       // after AddMetrics

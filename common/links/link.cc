@@ -1,7 +1,9 @@
 #include "common/links/link.h"
 
-#include <algorithm>
+#include <optional>
 #include <utility>
+
+#include "common/base/backoff.h"
 
 namespace coppice::links {
 
@@ -15,7 +17,7 @@ class Link::Impl final : public io::ConnectionHandler, public std::enable_shared
         options(std::move(options)),
         observer(observer),
         rng(rng),
-        pause(std::max(this->options.pause_min, this->options.first_pause)) {}
+        backoff(this->options.pause_min, this->options.pause_max) {}
 
   void Dial() {
     timer = 0;
@@ -44,10 +46,10 @@ class Link::Impl final : public io::ConnectionHandler, public std::enable_shared
   void OnOpen(io::Connection& opened) override {
     connection = &opened;
     if (stopped) return opened.Close(MakeStatus(StatusCode::kCancelled, "not needed any more"));
-    pause = options.pause_min;
     observer.OnUp(link, opened);
   }
   void OnFrame(io::Connection& /*connection*/, const io::Frame& frame) override {
+    backoff.Reset();
     if (!stopped) observer.OnFrame(link, frame);
   }
   void OnPartialFrame(io::Connection& /*connection*/) override {
@@ -65,11 +67,10 @@ class Link::Impl final : public io::ConnectionHandler, public std::enable_shared
   }
 
   void Later() {
-    const auto jitter = static_cast<Micros>(rng.Below(static_cast<std::uint64_t>(pause)));
-    timer = loop.RunAt(loop.now() + pause / 2 + jitter, [keep = shared_from_this()] {
+    const Micros pause = std::exchange(next_pause, std::nullopt).value_or(backoff.Next(rng));
+    timer = loop.RunAt(loop.now() + pause, [keep = shared_from_this()] {
       if (!keep->stopped) keep->Dial();
     });
-    pause = std::min(pause * 2, options.pause_max);
   }
 
   Link& link;  // it may be gone once this has stopped, and so may the observer
@@ -80,7 +81,8 @@ class Link::Impl final : public io::ConnectionHandler, public std::enable_shared
   Rng rng;
   std::shared_ptr<Impl> self;
   io::Connection* connection = nullptr;
-  Micros pause;
+  Backoff backoff;
+  std::optional<Micros> next_pause;
   io::Loop::TimerId timer = 0;
   bool stopped = false;
   bool refused = false;
@@ -94,8 +96,13 @@ Link::~Link() {
 }
 
 void Link::Start() {
-  if (impl_->options.first_pause > 0) return impl_->Later();
-  impl_->Dial();
+  if (impl_->options.first_pause == 0) return impl_->Dial();
+  RedialAfter(impl_->options.first_pause);
+  impl_->Later();
+}
+
+void Link::RedialAfter(Micros pause) {
+  impl_->next_pause = pause;
 }
 
 io::Connection* Link::connection() const {

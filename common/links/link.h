@@ -11,11 +11,14 @@
 
 namespace coppice::links {
 
-// Link keeps one connection to one node: it dials, and dials again after a loss, with a pause
-// that doubles up to `pause_max`. Destroying it closes the connection; the observer hears nothing
-// of it any more. Thread: its loop's.
+// Link keeps one connection to one node: it dials, and dials again after a failure or a loss. The
+// pause doubles up to `pause_max`, and starts over when the node sends a frame. Destroying the link
+// closes the connection; the observer hears nothing of it any more. Thread: its loop's.
 class Link {
  public:
+  static constexpr Micros kPauseMax = 500 * kMillisecond;
+  static constexpr Micros kStartupPauseMax = 200 * kMillisecond;  // the process cannot serve yet
+
   class Observer {
    public:
     virtual ~Observer() = default;
@@ -32,7 +35,7 @@ class Link {
     std::uint16_t port = 0;
     io::ConnectionClass connection_class = io::ConnectionClass::kRequest;
     Micros pause_min = 20 * kMillisecond;
-    Micros pause_max = 1 * kSecond;
+    Micros pause_max = kPauseMax;
     bool redial = true;
     std::vector<io::HostPort> alternates = {};  // the node's other addresses
     std::uint64_t node_id = 0;                  // see io::Destination
@@ -51,6 +54,7 @@ class Link {
   const Options& options() const;
   bool refused() const;              // the last dial was (io::DialFailure::refused)
   void Close(const Status& reason);  // redials, if that was asked for
+  void RedialAfter(Micros pause);    // in place of the next pause
 
   std::uint64_t tag = 0;  // the observer's own
 

@@ -127,6 +127,20 @@ TEST_F(LinkTest, ALostConnectionIsDialedAgain) {
   EXPECT_EQ(far_end.opens, 4);
 }
 
+TEST_F(LinkTest, RedialAfterReplacesOnePause) {
+  Listen();
+  address.pause_min = address.pause_max = 3600 * kSecond;
+  Connect();
+  link->RedialAfter(0);
+  far_end.connection->Close(MakeStatus(StatusCode::kUnavailable, "cut"));
+  Until([this] { return ups == 2; });
+  far_end.connection->Close(MakeStatus(StatusCode::kUnavailable, "cut"));
+  bool later = false;
+  loop.RunAt(loop.now() + 10 * kMillisecond, [&] { later = true; });
+  Until([&] { return later; });
+  EXPECT_EQ(ups, 2);
+}
+
 TEST_F(LinkTest, WithoutRedialALossIsFinal) {
   Listen();
   address.redial = false;

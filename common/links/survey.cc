@@ -18,7 +18,6 @@ namespace {
 
 // A voter that waits for the other founders sends only its Hello.
 constexpr Micros kNodeStatusTimeout = 2 * kSecond;
-constexpr Micros kRedialPauseMax = 200 * kMillisecond;
 // A learner may be configured to stay ready for much longer.
 constexpr Micros kLeaderEvidenceMax = 5 * kSecond;
 
@@ -44,7 +43,7 @@ class Survey::Question final : private Link::Observer {
         asked_at_(survey.loop_.now()) {
     Link::Options options{.host = place.address.host,
                           .port = place.address.port,
-                          .pause_max = kRedialPauseMax,
+                          .pause_max = Link::kStartupPauseMax,
                           .redial = survey.redial_,
                           .alternates = place.alternates,
                           .ip = seen_.ip};
@@ -171,7 +170,7 @@ class Survey::Inquiry {
     }
     if (!open()) return survey_.observer_.OnProgress();
     if (!survey_.redial_) return;
-    timer_ = survey_.loop_.RunAt(survey_.loop_.now() + kRedialPauseMax, [this] {
+    timer_ = survey_.loop_.RunAt(survey_.loop_.now() + Link::kStartupPauseMax, [this] {
       timer_ = 0;
       if (open()) LookUp();
     });

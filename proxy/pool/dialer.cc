@@ -3,13 +3,6 @@
 #include <utility>
 
 namespace coppice::proxy {
-namespace {
-
-// A new learner is used within a second, and one that restarts too: hence short pauses.
-constexpr Micros kDialPauseMin = 20 * kMillisecond;
-constexpr Micros kDialPauseMax = 500 * kMillisecond;
-
-}  // namespace
 
 Dialer::Dialer(io::Loop& loop, io::Transport& transport, BackendTable& table,
                links::Backend::Observer& observer, Rng rng)
@@ -21,11 +14,7 @@ void Dialer::Dial(const Address& address, NodeId node) {
   entry.id = table_.Add();
   if (entry.id >= by_id_.size()) by_id_.resize(entry.id + 1);
   by_id_[entry.id] = &entry;
-  links::Link::Options options;
-  options.host = address.first;
-  options.port = address.second;
-  options.pause_min = kDialPauseMin;
-  options.pause_max = kDialPauseMax;
+  links::Link::Options options{.host = address.first, .port = address.second};
   entry.backend = std::make_unique<links::Backend>(loop_, transport_, std::move(options), observer_,
                                                    Rng(rng_.Next()));
   entry.backend->tag = entry.id;

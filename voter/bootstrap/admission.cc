@@ -3,6 +3,7 @@
 #include <fmt/format.h>
 
 #include <algorithm>
+#include <optional>
 #include <utility>
 
 #include "common/base/log.h"
@@ -10,44 +11,38 @@
 namespace coppice::voter {
 namespace {
 
-constexpr Micros kAskAgainMin = 10 * kMillisecond;
-constexpr Micros kAskAgainMax = 200 * kMillisecond;
 constexpr Micros kPatience = kSecond;  // before it says whom it waits for
 constexpr Micros kSayAgain = 30 * kSecond;
 
 }  // namespace
 
 // The connection to another voter.
-class Admission::Asking final : public io::ConnectionHandler {
+class Admission::Asking final : public links::Link::Observer {
  public:
   Asking(Admission& admission, PeerAddress peer) : admission_(admission), peer_(std::move(peer)) {}
-  ~Asking() override { *alive_ = false; }
 
   void Dial() {
-    timer_ = 0;
-    admission_.transport_.DialAny(peer_.destination(), io::ConnectionClass::kRaft, *this,
-                                  [this, alive = alive_](const io::DialFailure& failure) {
-                                    if (*alive) Failed(failure.status);
-                                  });
+    links::Link::Options options = peer_.LinkFor(io::ConnectionClass::kRaft);
+    options.pause_max = links::Link::kStartupPauseMax;
+    const Rng rng(admission_.rng_.Next());
+    link_.emplace(admission_.loop_, admission_.transport_, std::move(options), *this, rng).Start();
   }
-  void Stop() {
-    stopped_ = true;
-    if (timer_ != 0) admission_.loop_.Cancel(std::exchange(timer_, 0));
-  }
+  void Stop() { link_.reset(); }
 
-  void OnOpen(io::Connection& connection) override {
+  void OnUp(links::Link& /*link*/, io::Connection& connection) override {
     if (connection.peer().node_id == peer_.id.value()) return;
     connection.Close(MakeStatus(StatusCode::kFailedPrecondition,
                                 fmt::format("{}:{} is another node, {:x}", peer_.host, peer_.port,
                                             connection.peer().node_id)));
   }
-  void OnFrame(io::Connection& /*connection*/, const io::Frame& frame) override {
+  void OnFrame(links::Link& /*link*/, const io::Frame& frame) override {
     const auto known_as = ReadKnownAs(frame);
-    if (!known_as || stopped_) return;
+    if (!known_as) return;
     knows_ = *known_as == admission_.directories_.own();
     admission_.Knows(peer_, *known_as);
   }
-  void OnClosed(io::Connection& /*connection*/, const Status& reason) override { Failed(reason); }
+  void OnDown(links::Link& /*link*/, const Status& reason) override { Failed(reason); }
+  void OnFailed(links::Link& /*link*/, const Status& reason) override { Failed(reason); }
 
   bool knows() const { return knows_; }
   std::string Missing() const {
@@ -65,22 +60,15 @@ class Admission::Asking final : public io::ConnectionHandler {
     }
     if (admission_.expects_replacements_) knows_ = false;
     last_ = MessageOf(status);
-    if (stopped_ || knows_) return;
-    io::Loop& loop = admission_.loop_;
-    const auto jitter = static_cast<Micros>(admission_.rng_.Below(kAskAgainMin));
-    timer_ = loop.RunAt(loop.now() + backoff_ + jitter, [this] { Dial(); });
-    backoff_ = std::min(backoff_ * 2, kAskAgainMax);
+    if (knows_) Stop();
   }
 
   Admission& admission_;
   const PeerAddress peer_;
-  std::shared_ptr<bool> alive_ = std::make_shared<bool>(true);
-  bool stopped_ = false;
   bool knows_ = false;
   std::string last_;     // why there is no answer
   std::string refusal_;  // the last one that was logged
-  Micros backoff_ = kAskAgainMin;
-  io::Loop::TimerId timer_ = 0;
+  std::optional<links::Link> link_;
 };
 
 // The connections that other voters dial.

@@ -7,6 +7,7 @@
 #include "common/base/ids.h"
 #include "common/base/status.h"
 #include "common/io/disk/disk.h"
+#include "common/links/link.h"
 #include "common/raft/types.h"
 #include "common/replica/membership.h"
 #include "voter/options.h"
@@ -20,10 +21,12 @@ struct PeerAddress {
   std::uint16_t port = 0;
   std::vector<io::HostPort> alternates = {};  // of its other peer URLs
 
-  io::Destination destination() const {
-    io::Destination all{alternates, id.value()};
-    all.addresses.insert(all.addresses.begin(), {host, port});
-    return all;
+  links::Link::Options LinkFor(io::ConnectionClass connection_class) const {
+    return {.host = host,
+            .port = port,
+            .connection_class = connection_class,
+            .alternates = alternates,
+            .node_id = id.value()};
   }
   bool operator==(const PeerAddress&) const = default;
 };

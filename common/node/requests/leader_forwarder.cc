@@ -4,6 +4,7 @@
 #include <utility>
 
 #include "common/api/errors.h"
+#include "common/base/backoff.h"
 #include "common/base/mutant.h"
 
 namespace coppice::node {
@@ -103,8 +104,9 @@ Micros LeaderForwarder::NextFallbackPause(const links::Link::Options& options) {
   if (std::exchange(up_since_, kNever) <= loop_.now() - options.pause_max) fallbacks_tried_ = 0;
   const std::size_t tried = fallbacks_tried_++;
   if (tried < fallback_.size()) return 0;
-  const std::size_t doublings = std::min<std::size_t>(tried - fallback_.size(), 16);
-  return std::min(options.pause_min << doublings, options.pause_max);
+  const Micros pause =
+      Backoff(options.pause_min, options.pause_max).After(tried - fallback_.size());
+  return rng_.Between(pause / 2, pause);
 }
 
 void LeaderForwarder::Connect() {
