@@ -2,13 +2,13 @@
 
 #include <fmt/format.h>
 
-#include <algorithm>
 #include <functional>
 #include <optional>
 #include <string>
 #include <thread>
 #include <utility>
 
+#include "common/base/backoff.h"
 #include "common/base/log.h"
 #include "common/base/thread.h"
 #include "common/io/net/connector.h"
@@ -19,8 +19,6 @@ namespace coppice::process {
 namespace {
 
 constexpr Micros kHttpProbeTimeout = 5 * kSecond;
-constexpr Micros kRecheckPauseMin = 500 * kMillisecond;
-constexpr Micros kRecheckPauseMax = 8 * kSecond;
 // "\r\n\r\n" twice. With this in a Hello, an HTTP server rejects it instead of waiting for more.
 constexpr std::uint64_t kBlankLines = 0x0a0d0a0d0a0d0a0d;
 
@@ -142,8 +140,7 @@ class CheckedUpstream final : private io::ConnectionHandler {
 
   void DialLater() {
     io::Loop& loop = transport_.loop();
-    loop.RunAt(loop.now() + pause_, [this] { Dial(); });
-    pause_ = std::min(2 * pause_, kRecheckPauseMax);
+    loop.RunAt(loop.now() + backoff_.Next(), [this] { Dial(); });
   }
 
   void Report() {
@@ -158,7 +155,7 @@ class CheckedUpstream final : private io::ConnectionHandler {
   const api::Url url_;
   const std::function<void()> done_;
   std::shared_ptr<HttpProbe> probe_;
-  Micros pause_ = kRecheckPauseMin;
+  Backoff backoff_{500 * kMillisecond, 8 * kSecond};
 };
 
 }  // namespace

@@ -19,7 +19,10 @@ constexpr Micros kClockStepMin = 100;
 }  // namespace
 
 Exporter::Exporter(std::shared_ptr<Tracer> tracer, io::HostPort collector, Resource resource)
-    : tracer_(std::move(tracer)), collector_(std::move(collector)), resource_(std::move(resource)) {
+    : tracer_(std::move(tracer)),
+      collector_(std::move(collector)),
+      resource_(std::move(resource)),
+      backoff_(kExportInterval, kBackoffMax) {
   After(kExportInterval, [this] { Export(); });
   thread_ = Thread([this] { loop_.Run(); });
 }
@@ -31,7 +34,7 @@ Exporter::~Exporter() {
 
 void Exporter::Stop() {
   stopping_ = true;
-  if (backoff_ != 0) return loop_.Stop();
+  if (backoff_.count() != 0) return loop_.Stop();
   loop_.RunAt(loop_.Refresh() + kFlushMax, [this] { loop_.Stop(); });
   if (state_ == State::kIdle) Export();
 }
@@ -86,14 +89,15 @@ void Exporter::OnFinish(std::uint64_t /*tag*/, const Status& status) {
 void Exporter::Finish(const Status& status) {
   state_ = State::kIdle;
   if (status.ok()) {
-    if (std::exchange(backoff_, 0) != 0) COPPICE_LOG(kInfo, "trace export has resumed");
+    if (backoff_.count() != 0) COPPICE_LOG(kInfo, "trace export has resumed");
+    backoff_.Reset();
     tracer_->CountExported(batch_.size() - rejected_);
     tracer_->CountDropped(rejected_);
     const bool more = stopping_ || batch_.size() == kBatchSpansMax;
     batch_.clear();
     return After(more ? 0 : kExportInterval, [this] { Export(); });
   }
-  if (backoff_ == 0) {
+  if (backoff_.count() == 0) {
     COPPICE_LOG(kWarn, "cannot export traces to {}: {}; check --distributed-tracing-address",
                 collector_.ToString(), MessageOf(status).substr(0, 256));
   }
@@ -103,8 +107,7 @@ void Exporter::Finish(const Status& status) {
   if (!ShouldRetryExport(status.code(), retry_delay_.has_value(), now - failing_since_)) {
     tracer_->CountDropped(std::exchange(batch_, {}).size());
   }
-  backoff_ = std::clamp(2 * backoff_, kExportInterval, kBackoffMax);
-  const Micros delay = std::max(backoff_, retry_delay_.value_or(0));
+  const Micros delay = std::max(backoff_.Next(), retry_delay_.value_or(0));
   stopping_ ? loop_.Stop() : After(delay, [this] { Export(); });
 }
 

@@ -7,6 +7,7 @@
 #include <string_view>
 #include <vector>
 
+#include "common/base/backoff.h"
 #include "common/base/thread.h"
 #include "common/io/loop.h"
 #include "common/io/net/address.h"
@@ -58,7 +59,7 @@ class Exporter final : private rpc::ClientConnection::Observer {
   Time failing_since_ = kNever;        // of the batch
   State state_ = State::kIdle;
   bool stopping_ = false;
-  Micros backoff_ = 0;  // 0: the last export succeeded
+  Backoff backoff_;  // reset when an export succeeds
   Micros unix_offset_ = 0;
 
   Thread thread_;

@@ -4,6 +4,7 @@
 #include <cstdint>
 #include <optional>
 
+#include "common/base/backoff.h"
 #include "common/base/time.h"
 
 namespace coppice::learner {
@@ -36,14 +37,14 @@ class BaseSchedule {
   void Began(Time now) {
     began_ = now;
     log_bytes_ = 0;
-    if (now - paused_until_ > 6 * kPauseMax) pause_ = 0;
+    if (now - paused_until_ > 6 * kPauseMax) backoff_.Reset();
   }
   // The pause doubles while attempts fail, or chains keep ending.
   void Ended(Time now, bool written) {
     const bool routine = written && has_base();
     if (written) based_at_ = began_;
-    pause_ = routine ? 0 : std::clamp(2 * pause_, kSecond, kPauseMax);
-    paused_until_ = now + pause_;
+    if (routine) backoff_.Reset();
+    paused_until_ = routine ? now : now + backoff_.Next();
   }
 
  private:
@@ -51,7 +52,7 @@ class BaseSchedule {
   std::optional<Time> based_at_;
   Time began_ = 0;
   std::uint64_t log_bytes_ = 0;
-  Micros pause_ = 0;
+  Backoff backoff_{kSecond, kPauseMax};
   Time paused_until_ = 0;
 };
 

@@ -1,6 +1,5 @@
 #include "learner/archive/uploader.h"
 
-#include <algorithm>
 #include <utility>
 
 #include "common/base/check.h"
@@ -9,8 +8,6 @@
 namespace coppice::learner {
 namespace {
 
-constexpr Micros kUploadPauseMin = 100 * kMillisecond;
-constexpr Micros kUploadPauseMax = 10 * kSecond;
 constexpr Micros kUploadLogInterval = 60 * kSecond;
 
 }  // namespace
@@ -58,7 +55,7 @@ void Uploader::Finished(const Status& status) {
   }
   if (!status.ok()) errors_.Add();
   if (status.ok() || archive::IsDamage(status) || !retries_) {
-    pause_ = 0;
+    backoff_.Reset();
     job_ = nullptr;
     return std::exchange(done_, nullptr)(status);
   }
@@ -66,8 +63,7 @@ void Uploader::Finished(const Status& status) {
     next_log_ = loop_.now() + kUploadLogInterval;
     COPPICE_LOG(kWarn, "cannot write to the archive, and will retry: {}", MessageOf(status));
   }
-  pause_ = std::clamp(2 * pause_, kUploadPauseMin, kUploadPauseMax);
-  timer_ = loop_.RunAt(loop_.now() + rng_.Between(pause_ / 2, pause_), [this] { Try(); });
+  timer_ = loop_.RunAt(loop_.now() + backoff_.Next(rng_), [this] { Try(); });
 }
 
 }  // namespace coppice::learner

@@ -6,6 +6,7 @@
 #include <string>
 
 #include "common/archive/target.h"
+#include "common/base/backoff.h"
 #include "common/base/metrics.h"
 #include "common/base/rng.h"
 #include "common/process/runtime.h"
@@ -48,7 +49,7 @@ class Uploader {
   bool retries_ = false;
   bool running_ = false;    // the worker has a job
   bool abandoned_ = false;  // that one
-  Micros pause_ = 0;        // after the last attempt; 0 if it succeeded
+  Backoff backoff_{100 * kMillisecond, 10 * kSecond};
   Time next_log_ = 0;
   io::Loop::TimerId timer_ = 0;
   const std::unique_ptr<process::Host::Worker> worker_;

@@ -4,6 +4,8 @@
 #include <string>
 #include <utility>
 
+#include "common/base/backoff.h"
+
 namespace coppice::proxy {
 namespace {
 
@@ -73,8 +75,8 @@ void Upstreams::Withdraw(Upstream::Request& request, bool tell) {
 }
 
 void Upstreams::BackOff(Upstream& u) {
-  const Micros delay = shared_.options.retry_min << std::min(u.failures_, 10);
-  u.retry_at_ = shared_.now + std::min(delay, shared_.options.retry_max);
+  const Backoff backoff(shared_.options.retry_min, shared_.options.retry_max);
+  u.retry_at_ = shared_.now + backoff.After(u.failures_);
   if (u.live_) ++u.failures_;
 }
 

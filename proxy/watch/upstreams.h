@@ -69,7 +69,7 @@ class Upstream {
   Stream stream_;
   const bool live_;
   bool paused_ = false;  // it was closed because memory is short
-  int failures_ = 0;
+  std::uint32_t failures_ = 0;
   Time retry_at_ = 0;
   ConnectionId avoid_ = kNoConnection;  // it canceled the last stream
   Cancellations cancellations_;

@@ -13,10 +13,7 @@
 namespace coppice::attach {
 namespace {
 
-constexpr Micros kReconnectMin = 50 * kMillisecond;
-constexpr Micros kReconnectMax = 2 * kSecond;
-constexpr Micros kReloadMin = kSecond;  // each load costs etcd a snapshot
-constexpr int kReloadDoublings = 7;
+constexpr Backoff kReconnect(50 * kMillisecond, 2 * kSecond);  // per pass over the endpoints
 constexpr Micros kSettledAfter = 10 * kSecond;
 constexpr Micros kHungAfter = 500 * kMillisecond;
 constexpr Micros kHungLoadAfter = 2 * kSecond;        // leaving the member wastes a snapshot
@@ -144,7 +141,7 @@ void Follower::StepSession(Session& session) {
   } else if (healthy_since_ == kNever) {
     healthy_since_ = context_.now;
     failure_.clear();
-    failed_loads_ = 0;
+    reload_.Reset();
     if (std::exchange(logged_[session.endpoint], "following") == "following") return;
     COPPICE_LOG(kInfo, "attach: following etcd {} at {}, from revision {}", session.check.version(),
                 options_.endpoints[session.endpoint], replica.revision);
@@ -181,10 +178,9 @@ void Follower::EndSession() {
     unhealthy_since_ = context_.now;
   }
   healthy_since_ = kNever;
-  const auto passes = std::min<std::size_t>(failures_++ / options_.endpoints.size(), 10);
-  connect_at_ = context_.now + std::min(kReconnectMin << passes, kReconnectMax);
+  connect_at_ = context_.now + kReconnect.After(failures_++ / options_.endpoints.size());
   if (context_.loads > loads_before_ && !session.copier->caught_up()) {
-    copy_at_ = context_.now + (kReloadMin << std::min(failed_loads_++, kReloadDoublings));
+    copy_at_ = context_.now + reload_.Next();
   }
   const Connection* const faster = connections_.FasterLeader(session.connection, kHungAfter);
   next_endpoint_ =

@@ -6,6 +6,7 @@
 #include <string>
 #include <vector>
 
+#include "common/base/backoff.h"
 #include "coppice.pb.h"
 #include "voter/attach/cutover.h"
 #include "voter/attach/relay.h"
@@ -86,11 +87,11 @@ class Follower {
   // The session sends barriers while its member is still being checked. Only one that follows a
   // healthy session does, because a restored etcd can fail a barrier before the check has decided.
   bool asks_early_ = false;
-  int failed_loads_ = 0;
-  std::uint64_t loads_before_ = 0;   // the session
-  std::vector<std::string> logged_;  // the last failure of each endpoint
-  std::string failure_;              // the last of all; empty once a session has caught up
-  std::string divergence_;           // to be logged
+  Backoff reload_{kSecond, 128 * kSecond};  // each load costs etcd a snapshot
+  std::uint64_t loads_before_ = 0;          // the session
+  std::vector<std::string> logged_;         // the last failure of each endpoint
+  std::string failure_;                     // the last of all; empty once a session has caught up
+  std::string divergence_;                  // to be logged
   Time healthy_since_ = kNever;
   Time unhealthy_since_;
 };

@@ -7,8 +7,6 @@
 namespace coppice::voter {
 namespace {
 
-constexpr Micros kAlarmPauseMax = 8 * kSecond;
-
 bool LacksSpace(std::optional<raft::Condition> condition) {
   return condition == raft::Condition::kShortOfSpace || condition == raft::Condition::kOutOfSpace;
 }
@@ -86,8 +84,8 @@ std::optional<mvcc::AlarmOp> SpacePolicy::Pace(Time now,
   const bool repeats = wanted && requested_ && wanted->member == requested_->member &&
                        wanted->activate == requested_->activate;
   if (repeats && now < repeat_at_) return std::nullopt;
-  pause_ = repeats ? std::min(2 * pause_, kAlarmPauseMax) : kSecond;
-  repeat_at_ = now + pause_;
+  if (!repeats) backoff_.Reset();
+  repeat_at_ = now + backoff_.Next();
   requested_ = wanted;
   return wanted;
 }

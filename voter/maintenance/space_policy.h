@@ -4,6 +4,7 @@
 #include <functional>
 #include <optional>
 
+#include "common/base/backoff.h"
 #include "common/base/ids.h"
 #include "common/base/time.h"
 #include "common/mvcc/types/ops.h"
@@ -62,7 +63,7 @@ class SpacePolicy {
   bool asked_old_leader_ = false;
   std::optional<mvcc::AlarmOp> requested_;
   Time repeat_at_ = 0;
-  Micros pause_ = 0;
+  Backoff backoff_{kSecond, 8 * kSecond};
 };
 
 }  // namespace coppice::voter

@@ -13,6 +13,7 @@
 
 #include "absl/strings/escaping.h"
 #include "common/backup/sha256.h"
+#include "common/base/backoff.h"
 #include "common/base/check.h"
 #include "common/base/printable.h"
 
@@ -27,7 +28,6 @@ constexpr CurlLong kConnectSeconds = 10;
 constexpr std::size_t kUploadBytesPerSecond = 64U << 10;
 constexpr CurlLong kStalledBytesPerSecond = 100;
 constexpr CurlLong kStalledSeconds = 20;
-constexpr std::chrono::milliseconds kFirstRetryPause{100};
 constexpr std::size_t kErrorTextBytesMax = 300;
 constexpr int kEmptyPagesMax = 10'000;
 
@@ -174,8 +174,9 @@ StatusOr<std::string> S3Target::Request(std::string_view method, const std::stri
   }
   if (connection == nullptr) connection = std::make_unique<Connection>(*this);
   StatusOr<std::string> response = connection->Send(method, url, body);
+  Backoff backoff(100 * kMillisecond, 10 * kSecond);
   for (int tried = 1; tried < attempts_ && absl::IsUnavailable(response.status()); ++tried) {
-    std::this_thread::sleep_for(kFirstRetryPause * (1 << (tried - 1)));
+    std::this_thread::sleep_for(std::chrono::microseconds(backoff.Next()));
     response = connection->Send(method, url, body);
   }
   const std::lock_guard lock(mutex_);

@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "common/base/backoff.h"
 #include "common/base/time.h"
 
 namespace coppice::node {
@@ -18,7 +19,7 @@ class TransferPatience {
   static constexpr Micros kWaitMin = 10 * kSecond;
 
   void NewSource(Time now) {
-    if (stalled()) wait_min_ = std::min(2 * wait_min_, kWaitMax);
+    if (stalled()) wait_min_.Next();
     stepped_at_ = now;
     silent_for_ = invested_ = 0;
   }
@@ -32,13 +33,13 @@ class TransferPatience {
   Time NextDeadline() const { return stepped_at_ + kSecond; }
 
   Micros silent_for() const { return silent_for_; }
-  bool stalled() const { return silent_for_ >= std::clamp(invested_, wait_min_, kWaitMax); }
+  bool stalled() const { return silent_for_ >= std::clamp(invested_, wait_min_.Peek(), kWaitMax); }
   bool exhausted() const { return silent_for_ >= kTransferSilenceMax; }
 
  private:
   static constexpr Micros kWaitMax = 120 * kSecond;
 
-  Micros wait_min_ = kWaitMin;
+  Backoff wait_min_{kWaitMin, kWaitMax};
   Time stepped_at_ = 0;
   Micros silent_for_ = 0;
   Micros invested_ = 0;

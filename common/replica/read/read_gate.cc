@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "common/base/backoff.h"
 #include "common/base/check.h"
 #include "common/base/mutant.h"
 #include "common/base/rng.h"
@@ -16,7 +17,6 @@ constexpr int kUnpacedIdleRounds = 6;
 constexpr int kChildRoundsMax = kUnpacedIdleRounds + kUnpacedRounds;  // that wait to be sent
 constexpr std::size_t kAnsweredMax = 64;
 constexpr Micros kRetryMax = 1 * kSecond;
-constexpr int kRetryDoublingsMax = 10;
 constexpr Micros kFirstRoundInterval = 100 * kMillisecond;
 constexpr int kLostElectionTimeouts = 3;
 
@@ -263,7 +263,7 @@ void ReadGate::Send(Time now, Output& out) {
     retries = true;
     relaxed = relaxed && round.relaxed;
   }
-  if (retries) lost_in_a_row_ = std::min(lost_in_a_row_ + 1, kRetryDoublingsMax);
+  if (retries) ++lost_in_a_row_;
   if (COPPICE_MUTANT(kReuseReadId) && retries) {
     next_id_ = rounds_.front().id - 1;
     Requeue(now, rounds_out());
@@ -280,7 +280,7 @@ void ReadGate::Send(Time now, Output& out) {
   }
   const Micros patience =
       (relaxed ? config_.relaxed_patience : 0) +
-      std::min(std::max(2 * srtt_, config_.retry_min) << lost_in_a_row_, kRetryMax);
+      Backoff(std::max(2 * srtt_, config_.retry_min), kRetryMax).After(lost_in_a_row_);
   out.send.push_back({FreshId(), relaxed, witness, retries && waiting_.empty(),
                       PausedFor(std::exchange(paused_since_, kNever), now)});
   rounds_.push_back({.id = out.send.back().id,

@@ -211,7 +211,7 @@ class ReadGate {
   bool refresh_now_ = true;  // the first round goes unasked
   Micros gap_ = 0;
   Micros srtt_ = 0;
-  int lost_in_a_row_ = 0;
+  std::size_t lost_in_a_row_ = 0;
   Time fresh_ = 0;
   Time last_confirmed_ = 0;
   bool confirmed_ = false;
