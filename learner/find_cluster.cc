@@ -13,7 +13,8 @@
 namespace coppice::learner {
 
 StatusOr<links::Affiliation> FindCluster(process::Host& host, const io::TransportOptions& transport,
-                                         const std::vector<api::Url>& upstream,
+                                         std::vector<api::Url>& upstream,
+                                         const process::LookAgain& look_again,
                                          const std::function<void(const std::string&)>& undecided) {
   constexpr Micros kPatience = 60 * kSecond;
   const std::unique_ptr<io::Loop> loop = host.MakeLoop("find");
@@ -21,7 +22,7 @@ StatusOr<links::Affiliation> FindCluster(process::Host& host, const io::Transpor
   links::Affiliation found;
   Status failure;
   std::function<void()> finish;
-  links::ClusterFinder::Callbacks callbacks{.undecided = undecided};
+  links::ClusterFinder::Callbacks callbacks{.undecided = undecided, .look_again = look_again};
   callbacks.found = [&](const links::Affiliation& affiliation) {
     found = affiliation;
     finish();
@@ -36,9 +37,11 @@ StatusOr<links::Affiliation> FindCluster(process::Host& host, const io::Transpor
                                                     finish = std::move(done);
                                                     finder.Start();
                                                     loop->RunAt(loop->now() + kPatience, [&] {
-                                                      if (!finder.has_answer()) finish();
+                                                      if (!finder.has_answer() && !look_again)
+                                                        finish();
                                                     });
                                                   }));
+  upstream = finder.upstreams();
   if (found.cluster_id != 0) return found;
   return MakeStatus(StatusCode::kUnavailable,
                     fmt::format("could not get the cluster ID from any --upstream: {}. "

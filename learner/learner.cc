@@ -7,6 +7,7 @@
 
 #include "common/api/advertised_urls.h"
 #include "common/base/log.h"
+#include "common/links/cluster_finder.h"
 #include "common/process/data_dir/data_dir.h"
 #include "learner/affiliation_file.h"
 #include "learner/alternates.h"
@@ -53,8 +54,8 @@ Status Learner::FindIdentity() {
                            LoadIdentity(disk, options_.data_dir, NodeId(host.RandomId())));
   if (known.cluster_id == 0) {
     identity_ = known;
-    COPPICE_ASSIGN_OR_RETURN(affiliation_, FindCluster(host, SurveyTransport(), options_.upstream,
-                                                       options_.on_undecided));
+    COPPICE_ASSIGN_OR_RETURN(affiliation_, FindCluster(host, SurveyTransport(), upstream_,
+                                                       options_.look_again, options_.on_undecided));
     known.cluster_id = affiliation_.cluster_id;
   }
   COPPICE_RETURN_IF_ERROR(process::CreateDataDirectory(disk, options_.data_dir));
@@ -118,7 +119,7 @@ void Learner::Wire(std::unique_ptr<mvcc::Store> store) {
       kept_stores_, *tier_, options_.delete_kept_stores_when_full,
       [this] { return archiver_ != nullptr && archiver_->ReleaseDiskSpace(); });
   for (int i = 0; i < tier_->io_count(); ++i) {
-    tier_->io(i).forwarder().SetFallback(options_.upstream);
+    tier_->io(i).forwarder().SetFallback(upstream_);
   }
   node::ReplicaCore& core = tier_->core();
   tail_ = std::make_unique<LogTail>(core.turns(), tier_->transport(), core.registry(),
@@ -156,7 +157,7 @@ LogTail::Options Learner::TailOptions() const {
   options.sink.buffer_bytes_max =
       std::min(options.sink.buffer_bytes_max, options_.flags.memory.buffer_bytes);
   options.sink.served = mark_->recovered().index;
-  options.upstreams = options_.upstream;
+  options.upstreams = upstream_;
   options.relay_fan_out = static_cast<std::size_t>(options_.relay_fan_out);
   options.data_dir = options_.data_dir;
   options.own.id = identity_.id;
@@ -185,7 +186,22 @@ void Learner::Start() {
     tier_->Start();
     kept_monitor_->Start();
     if (archiver_ != nullptr) archiver_->Start();
+    if (options_.look_again) FollowSrvRecords();
   });
+}
+
+// Once a leader has answered, the registry knows the voters.
+void Learner::FollowSrvRecords() {
+  if (tail_->heard_at() != 0) return;
+  if (std::vector<api::Url> urls = options_.look_again(); !urls.empty()) {
+    upstream_ = urls;
+    tail_->SetUpstreams(urls);
+    for (int i = 0; i < tier_->io_count(); ++i) {
+      runtime_.io(i).Post([this, i, urls] { tier_->io(i).forwarder().SetFallback(urls); });
+    }
+  }
+  io::Loop& loop = runtime_.core();
+  loop.RunAt(loop.now() + links::ClusterFinder::kLookAgainEvery, [this] { FollowSrvRecords(); });
 }
 
 Status Learner::Run() {
@@ -236,7 +252,7 @@ std::vector<links::Lookout::Place> Learner::Places() const {
     places.push_back({url.Address(), false, RegisteredAlternates(registry, url)});
     return places.back();
   };
-  for (const api::Url& url : options_.upstream) place_of(url).upstream = true;
+  for (const api::Url& url : upstream_) place_of(url).upstream = true;
   for (const auto& [id, node] : registry.nodes()) {
     const replica::Registration& other = node.registration;
     if (other.role != NodeRole::kVoter || other.peer_urls.empty()) continue;

@@ -25,7 +25,8 @@ struct LearnerOptions {
   std::vector<api::Url> listen_peer_urls;
   std::vector<api::Url> advertise_peer_urls;
   std::vector<api::Url> upstream;
-  process::SrvRecords srv;  // used if there is no upstream
+  process::SrvRecords srv;        // used if there is no upstream
+  process::LookAgain look_again;  // set if the upstreams come from `srv`
   std::int64_t relay_fan_out = replica::kRelayFanOut;
   Micros ready_max_staleness = 5 * kSecond;
   Micros election_timeout = kSecond;      // the voters'
@@ -75,6 +76,7 @@ class Learner final : private links::Lookout::Owner {
   Status FindIdentity();
   StatusOr<std::unique_ptr<mvcc::Store>> OpenStore();
   void Wire(std::unique_ptr<mvcc::Store> store);
+  void FollowSrvRecords();
   LogTail::Options TailOptions() const;
   io::Hello OwnHello() const;
   io::TransportOptions SurveyTransport() const;
@@ -87,6 +89,7 @@ class Learner final : private links::Lookout::Owner {
   Status LetGoOfState(bool keep);
 
   const LearnerOptions options_;
+  std::vector<api::Url> upstream_ = options_.upstream;  // changes with the SRV records
   const process::Storage storage_;
   process::Runtime runtime_;
   std::unique_ptr<io::File> lock_;

@@ -48,6 +48,12 @@ void LogTail::Start(Index index, Term term) {
   Arrive(TailSink::Input(TailSink::SnapshotInstalled{index, term, options_.sink.cluster_id}));
 }
 
+void LogTail::SetUpstreams(std::vector<api::Url> upstreams) {
+  options_.upstreams = std::move(upstreams);
+  told_backend_changes_.reset();
+  turns_.Now();
+}
+
 void LogTail::Step(Time now, Input input, Output& output) {
   failing_ = input.failing;
   if (input.round_confirmed != 0) {
@@ -64,7 +70,8 @@ void LogTail::Step(Time now, Input input, Output& output) {
     }
   }
   // Most changes concern proxies, which are no candidates.
-  if (input.registry_changed && told_backend_changes_ != registry_.backend_changes()) {
+  if ((input.registry_changed || !told_backend_changes_) &&
+      told_backend_changes_ != registry_.backend_changes()) {
     told_backend_changes_ = registry_.backend_changes();
     TellCandidates(now, output);
   }

@@ -51,6 +51,7 @@ class LogTail final : public node::Log, public links::Link::Observer {
     links_.clear();
     heartbeats_.reset();
   }
+  void SetUpstreams(std::vector<api::Url> upstreams);  // in place of Options::upstreams
   const replica::TailSink& sink() const { return sink_; }
   // When a read round was last confirmed, and so the leader heard of; 0: never.
   Time heard_at() const { return heard_at_; }
@@ -106,7 +107,7 @@ class LogTail final : public node::Log, public links::Link::Observer {
   io::Turns& turns_;
   io::Transport& transport_;
   const replica::Registry& registry_;
-  const Options options_;
+  Options options_;
   Rng rng_;
   replica::TailSink sink_;
   replica::TailSink::Output out_;  // empty between steps

@@ -68,7 +68,10 @@ int main(int argc, char** argv) {
     COPPICE_LOG(kError, "cannot start: {}", MessageOf(free));
     return 1;
   }
-  if (!process::DiscoverUpstreams(options.flags, options.srv, options.upstream)) return 0;
+  if (!process::DiscoverUpstreams(options.flags, options.srv, options.upstream,
+                                  options.look_again)) {
+    return 0;
+  }
   process::WarnIfAccessibleToOthers(options.data_dir);
   process::PosixHost host(options.flags.hang_timeout, process::TakeArena);
   process::PlanArenas(host.ThreadsFor(options.flags.threads));

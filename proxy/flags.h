@@ -25,6 +25,7 @@ struct ProxyOptions {
   process::CommonFlags flags;
   std::vector<api::Url> upstreams;  // peer addresses of voters or learners
   process::SrvRecords srv;          // used if there are no upstreams
+  process::LookAgain look_again;    // set if the upstreams come from `srv`
   std::string key_namespace;        // put before every key of a request
   ResolverFlags resolver;
   std::size_t watch_buffer_bytes = std::size_t{256} << 20;  // of all loops together

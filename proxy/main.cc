@@ -23,7 +23,10 @@ int main(int argc, char** argv) {
   process::MemoryLimitWatch memory_watch(options.flags, NodeRole::kProxy,
                                          process::KeepResidentBelow);
   process::ChooseIpStacks(options.flags, {});
-  if (!process::DiscoverUpstreams(options.flags, options.srv, options.upstreams)) return 0;
+  if (!process::DiscoverUpstreams(options.flags, options.srv, options.upstreams,
+                                  options.look_again)) {
+    return 0;
+  }
   process::PosixHost host(options.flags.hang_timeout, process::TakeArena);
   process::PlanArenas(host.ThreadsFor(options.flags.threads));
   const process::UpstreamCheck upstream_check(options.flags, NodeRole::kProxy, options.upstreams);

@@ -237,12 +237,13 @@ void Proxy::Start() {
   for (auto& loop : loops_) {
     loop->loop().Post([&proxy_loop = *loop] { proxy_loop.Start(); });
   }
-  inherited_.cluster_id != 0 ? Follow(inherited_) : FindCluster();
+  inherited_.cluster_id != 0 ? Follow(inherited_, options_.upstreams) : FindCluster();
 }
 
 void Proxy::FindCluster() {
   links::ClusterFinder::Callbacks callbacks;
-  callbacks.found = [this](const links::Affiliation& cluster) { Follow(cluster); };
+  callbacks.found = [this](const auto& cluster) { Follow(cluster, finder_->upstreams()); };
+  callbacks.look_again = options_.look_again;
   callbacks.undecided = [this](const std::string& why) {
     for (auto& loop : loops_) {
       loop->loop().Post([why, &proxy_loop = *loop] { proxy_loop.SetUndecided(why); });
@@ -258,10 +259,11 @@ void Proxy::FindCluster() {
   first.loop().Post([this] { finder_->Start(); });
 }
 
-void Proxy::Follow(const links::Affiliation& cluster) {
+void Proxy::Follow(const links::Affiliation& cluster, const std::vector<api::Url>& upstreams) {
   for (auto& loop : loops_) {
-    loop->loop().Post([cluster, &proxy_loop = *loop] {
+    loop->loop().Post([cluster, upstreams, &proxy_loop = *loop] {
       proxy_loop.SetUndecided({});
+      proxy_loop.pool().SetUpstreams(upstreams);
       proxy_loop.pool().Follow(cluster);
     });
   }

@@ -119,7 +119,7 @@ class Proxy {
  private:
   void Resize(const MemoryPlan& plan);
   void FindCluster();
-  void Follow(const links::Affiliation& cluster);
+  void Follow(const links::Affiliation& cluster, const std::vector<api::Url>& upstreams);
   void OnChange(ProxyLoop& loop);
   void PublishAddress();
   void OnReplaced(const links::Replacement& replacement);

@@ -14,19 +14,39 @@ constexpr Micros kPauseWhileUndecided = 500 * kMillisecond;
 }  // namespace
 
 ClusterFinder::ClusterFinder(io::Loop& loop, io::Transport& transport,
-                             const std::vector<api::Url>& upstreams, Callbacks callbacks)
-    : loop_(loop), transport_(transport), callbacks_(std::move(callbacks)) {
-  for (const api::Url& url : upstreams) places_.push_back({url.Address(), /*upstream=*/true});
-}
+                             std::vector<api::Url> upstreams, Callbacks callbacks)
+    : loop_(loop),
+      transport_(transport),
+      callbacks_(std::move(callbacks)),
+      upstreams_(std::move(upstreams)) {}
 
 ClusterFinder::~ClusterFinder() {
   if (timer_ != 0) loop_.Cancel(timer_);
+  if (look_timer_ != 0) loop_.Cancel(look_timer_);
 }
 
 void ClusterFinder::Start() {
+  Ask();
+  if (callbacks_.look_again) LookAgain();
+}
+
+void ClusterFinder::Ask() {
+  if (timer_ != 0) loop_.Cancel(std::exchange(timer_, 0));
   decide_by_ = kNever;
+  std::vector<Survey::Place> places;
+  places.reserve(upstreams_.size());
+  for (const api::Url& url : upstreams_) places.push_back({url.Address(), /*upstream=*/true});
   Survey::Observer& observer = *this;
-  survey_.emplace(loop_, transport_, places_, /*redial=*/true, observer);
+  survey_.emplace(loop_, transport_, std::move(places), /*redial=*/true, observer);
+}
+
+void ClusterFinder::LookAgain() {
+  look_timer_ = loop_.RunAt(loop_.now() + kLookAgainEvery, [this] { LookAgain(); });
+  std::vector<api::Url> upstreams = callbacks_.look_again();
+  if (upstreams.empty()) return;
+  upstreams_ = std::move(upstreams);
+  failures_.clear();
+  Ask();
 }
 
 void ClusterFinder::OnProgress() {
@@ -66,8 +86,11 @@ void ClusterFinder::Decide() {
     return At(decide_by_, &ClusterFinder::Decide);
   }
   survey_.reset();
-  if (follows) return callbacks_.found(choice.next);
-  At(now + kPauseWhileUndecided, &ClusterFinder::Start);
+  if (follows) {
+    if (look_timer_ != 0) loop_.Cancel(std::exchange(look_timer_, 0));
+    return callbacks_.found(choice.next);
+  }
+  At(now + kPauseWhileUndecided, &ClusterFinder::Ask);
   if (choice.advice.empty() || choice.advice == advice_) return;
   advice_ = choice.advice;
   advice_since_ = now;

@@ -17,32 +17,39 @@ namespace coppice::links {
 // most upstreams agree. Thread: its loop's.
 class ClusterFinder final : private Survey::Observer {
  public:
+  static constexpr Micros kLookAgainEvery = kSecond;
+
   // The finder may be destroyed in any turn after one of these calls. Only `found` is required.
   struct Callbacks {
     std::function<void(const Affiliation&)> found{};      // once
     std::function<void(const std::string&)> undecided{};  // with each new Choice::advice
     // Once for each address and kind of cause.
     std::function<void(const PeerAddress&, const Status&)> unreachable{};
+    // Polled until `found`. Returns the upstreams to ask from now on, or none to keep them.
+    std::function<std::vector<api::Url>()> look_again{};
   };
 
   // `transport` is as for Survey, and outlives the finder.
-  ClusterFinder(io::Loop& loop, io::Transport& transport, const std::vector<api::Url>& upstreams,
+  ClusterFinder(io::Loop& loop, io::Transport& transport, std::vector<api::Url> upstreams,
                 Callbacks callbacks);
   ~ClusterFinder() override;
   void Start();
 
   bool has_answer() const { return has_answer_; }
+  const std::vector<api::Url>& upstreams() const { return upstreams_; }
 
  private:
   void OnProgress() override;
   void OnUnreachable(const PeerAddress& address, const Status& reason) override;
   void At(Time time, void (ClusterFinder::*step)());
+  void Ask();
+  void LookAgain();
   void Decide();
 
   io::Loop& loop_;
   io::Transport& transport_;
   const Callbacks callbacks_;
-  std::vector<Survey::Place> places_;
+  std::vector<api::Url> upstreams_;
   std::optional<Survey> survey_;
   bool has_answer_ = false;
   Time decide_by_ = kNever;  // for the current survey
@@ -50,6 +57,7 @@ class ClusterFinder final : private Survey::Observer {
   Time advice_since_ = kNever;
   std::map<PeerAddress, StatusCode> failures_;
   io::Loop::TimerId timer_ = 0;
+  io::Loop::TimerId look_timer_ = 0;
 };
 
 }  // namespace coppice::links

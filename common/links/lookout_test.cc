@@ -8,6 +8,7 @@
 #include <mutex>
 
 #include "common/io/transport/asio_transport.h"
+#include "common/links/cluster_finder.h"
 #include "common/links/lineage_transport.h"
 #include "common/links/link.h"
 #include "common/replica/replica_wire.h"
@@ -227,6 +228,19 @@ TEST_F(LookoutTest, ASurveyThatRedialsLooksANameUpAgain) {
   ASSERT_EQ(seen.size(), 2U);
   EXPECT_EQ(seen[0].cluster_id, kOther);
   EXPECT_EQ(seen[1].cluster_id, kOwn);
+}
+
+TEST_F(LookoutTest, AFinderAsksTheUpstreamsThatItsOwnerHasFoundSince) {
+  const std::vector<api::Url> corrected = {{"127.0.0.1", Add(kOwn).port}};
+  AddDead();
+  std::uint64_t found = 0;
+  ClusterFinder finder(loop_, transport_, {{"127.0.0.1", addresses_.back().address.port}},
+                       {.found = [&](const Affiliation& cluster) { found = cluster.cluster_id; },
+                        .look_again = [&] { return corrected; }});
+  finder.Start();
+  RunUntil([&] { return found != 0; });
+  EXPECT_EQ(found, kOwn);
+  EXPECT_EQ(finder.upstreams(), corrected);
 }
 
 TEST_F(LookoutTest, ALinkMovesPastTheAddressOfANodeThatItsOwnerRefuses) {

@@ -3,6 +3,7 @@
 #include <fmt/format.h>
 
 #include <algorithm>
+#include <atomic>
 #include <chrono>
 #include <memory>
 #include <thread>
@@ -10,6 +11,7 @@
 
 #include "absl/strings/ascii.h"
 #include "common/base/log.h"
+#include "common/base/thread.h"
 #include "common/io/net/srv.h"
 #include "common/process/before_start.h"
 #include "common/process/startup_probes.h"
@@ -34,6 +36,12 @@ bool AsksForPeerTls(const TlsFlags& flags) {
          !(peer.cert_file + peer.key_file + peer.trusted_ca_file + peer.client_cert_file +
            peer.client_key_file + peer.crl_file)
               .empty();
+}
+
+void LogUpstreams(const std::vector<api::Url>& upstreams) {
+  for (const api::Url& url : upstreams) {
+    COPPICE_LOG(kInfo, "SRV discovery found the voter {}", url.ToString());
+  }
 }
 
 }  // namespace
@@ -118,8 +126,36 @@ StatusOr<std::vector<api::Url>> LookUpUpstreams(const SrvRecords& srv, const Tls
                               : "this node has no --peer-cert-file or --peer-auto-tls");
 }
 
+// The thread is detached, because a name server that is silent must not delay an exit.
+LookAgain WatchUpstreams(const SrvRecords& srv, const TlsFlags& tls, const SrvLookup& look_up,
+                         std::vector<api::Url>& upstreams) {
+  struct Watch {
+    std::atomic<bool> running = false;
+    std::vector<api::Url> found;  // the thread's while it runs
+    std::vector<api::Url> known;
+  };
+  const auto watch = std::make_shared<Watch>();
+  watch->found = watch->known = upstreams;
+  return [watch, srv, tls, look_up, &upstreams]() -> std::vector<api::Url> {
+    if (watch->running.exchange(true)) return {};
+    const bool changed = std::exchange(watch->known, watch->found) != watch->found;
+    std::thread thread = TryStartThread([watch, srv, tls, look_up] {
+      if (const auto urls = LookUpUpstreams(srv, tls, look_up); urls.ok()) watch->found = *urls;
+      watch->running = false;
+    });
+    if (thread.joinable()) {
+      thread.detach();
+    } else {
+      watch->running = false;
+    }
+    if (!changed) return {};
+    LogUpstreams(watch->known);
+    return upstreams = watch->known;
+  };
+}
+
 bool DiscoverUpstreams(const CommonFlags& flags, const SrvRecords& srv,
-                       std::vector<api::Url>& upstreams) {
+                       std::vector<api::Url>& upstreams, LookAgain& look_again) {
   if (!upstreams.empty()) return true;
   StartupProbes probes(flags, "looking up the SRV records of --discovery-srv");
   const auto found = std::make_shared<StatusOr<std::vector<api::Url>>>();
@@ -135,9 +171,8 @@ bool DiscoverUpstreams(const CommonFlags& flags, const SrvRecords& srv,
     probes.SetReason(failure);
   }
   upstreams = **found;
-  for (const api::Url& url : upstreams) {
-    COPPICE_LOG(kInfo, "SRV discovery found the voter {}", url.ToString());
-  }
+  LogUpstreams(upstreams);
+  look_again = WatchUpstreams(srv, flags.tls, io::LookUpSrv, upstreams);
   return true;
 }
 

@@ -43,9 +43,17 @@ Status OpenTlsForUpstreams(CommonFlags& flags, const SrvRecords& srv,
 StatusOr<std::vector<api::Url>> LookUpUpstreams(const SrvRecords& srv, const TlsFlags& tls,
                                                 const SrvLookup& look_up);
 
-// Fills `upstreams` if it is empty, and retries until DNS has an answer. Health probes are answered
-// meanwhile. Returns false if a signal asked the process to stop.
+// Starts a look-up in the background, unless one is running. Returns the upstreams that the last
+// one found if they have changed, and otherwise none. Does not block. One thread at a time.
+using LookAgain = std::function<std::vector<api::Url>()>;
+
+// The result also stores each change in `upstreams`, which must outlive it.
+LookAgain WatchUpstreams(const SrvRecords& srv, const TlsFlags& tls, const SrvLookup& look_up,
+                         std::vector<api::Url>& upstreams);
+
+// If `upstreams` is empty, fills it, and sets `look_again`. Retries until DNS has an answer. Health
+// probes are answered meanwhile. Returns false if a signal asked the process to stop.
 bool DiscoverUpstreams(const CommonFlags& flags, const SrvRecords& srv,
-                       std::vector<api::Url>& upstreams);
+                       std::vector<api::Url>& upstreams, LookAgain& look_again);
 
 }  // namespace coppice::process

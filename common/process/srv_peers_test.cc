@@ -3,7 +3,9 @@
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
+#include <atomic>
 #include <map>
+#include <thread>
 
 namespace coppice::process {
 namespace {
@@ -47,6 +49,26 @@ TEST_F(SrvUpstreams, IncompleteTlsFlagsAreRefused) {
   EXPECT_THAT(Discover({{"localhost", 1, true}}), ::testing::HasSubstr("needs --peer-cert-file"));
   flags.tls.peer.trusted_ca_file = "ca.crt";
   EXPECT_THAT(Discover(), ::testing::HasSubstr("needs --peer-cert-file"));
+}
+
+TEST_F(SrvUpstreams, AWatchReportsEachChangeOnceAndIgnoresAFailedLookUp) {
+  // The answers are port 1, two failures, and then port 2.
+  const auto asked = std::make_shared<std::atomic<int>>(0);
+  const auto look_up = [asked](const std::string&) -> StatusOr<std::vector<io::HostPort>> {
+    const int before = (*asked)++;
+    if (before == 1 || before == 2) return MakeStatus(StatusCode::kUnavailable, "no answer");
+    return std::vector<io::HostPort>{{"a.db.test", static_cast<std::uint16_t>(before > 0 ? 2 : 1)}};
+  };
+  ASSERT_TRUE(OpenTlsForUpstreams(flags, srv, {}, {}).ok());
+  std::vector<api::Url> upstreams = {*api::ParseUrl("test", "http://a.db.test:1")};
+  const LookAgain look_again = WatchUpstreams(srv, flags.tls, look_up, upstreams);
+  std::vector<std::string> reported;
+  while (*asked < 7) {
+    for (const api::Url& url : look_again()) reported.push_back(url.ToString());
+    std::this_thread::yield();
+  }
+  EXPECT_THAT(reported, ::testing::ElementsAre("http://a.db.test:2"));
+  EXPECT_EQ(upstreams.at(0).port, 2);
 }
 
 TEST_F(SrvUpstreams, GivenUpstreamsTakePrecedence) {

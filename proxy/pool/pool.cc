@@ -34,8 +34,7 @@ Pool::Pool(io::Loop& loop, io::Transport& transport, const Options& options, Rng
       dialer_(loop, transport, table_, *this, rng),
       extras_(loop, transport, owner),
       placement_(dialer_, table_, plan_, options.self) {
-  for (const api::Url& url : options.upstreams)
-    upstreams_.emplace(Address{url.host, url.port}, NodeId());
+  SetUpstreams(options.upstreams);
   if (options.metrics == nullptr) return;
   watch_dials_ = &options.metrics->AddCounter(
       "coppice_proxy_watch_dials_total", "Learners connected to because a range is watched there");
@@ -50,6 +49,11 @@ Pool::~Pool() {
 void Pool::Start() {
   table_.Update(loop_.Refresh());
   TickAt(loop_.now() + kTick);
+}
+
+void Pool::SetUpstreams(const std::vector<api::Url>& upstreams) {
+  upstreams_.clear();
+  for (const api::Url& url : upstreams) upstreams_.emplace(Address{url.host, url.port}, NodeId());
 }
 
 void Pool::Follow(const links::Affiliation& cluster) {

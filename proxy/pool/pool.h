@@ -74,6 +74,7 @@ class Pool final : public links::Backend::Observer, private links::Lookout::Owne
   ~Pool() override;
 
   void Start();
+  void SetUpstreams(const std::vector<api::Url>& upstreams);  // before Follow
   // Once, after Start. The pool connects to nothing before it knows its cluster.
   void Follow(const links::Affiliation& cluster);
   void SetWatches(WatchEvents* watches) { watches_ = watches != nullptr ? watches : &no_watches_; }

@@ -14,7 +14,7 @@ import sys
 
 import harness
 from harness import etcdctl
-from support.network import PATIENCE_S, await_ok, isolate, request, run, serves, url
+from support.network import PATIENCE_S, await_log, await_ok, isolate, request, run, serves, url
 
 
 def etcdctl_get(endpoints):
@@ -161,6 +161,28 @@ def learners_and_proxies_wait_for_srv_records(nodes, names):
     harness.eventually(lambda: b"DNS cannot turn off" in request(secure, "/readyz")[1], PATIENCE_S)
 
 
+def learners_and_proxies_read_a_corrected_srv_record(nodes, names):
+    service, peer, srv = "_etcd-server._tcp.moved.test", url("a.moved.test"), {"discovery_srv": "moved.test"}
+    names.publish(service, url("old.moved.test"))
+    serves(nodes.start("voter", "a", listen_peer_urls=peer))
+    clients = [nodes.start(role, role, **srv) for role in ("learner", "proxy")]
+    await_log("learner", "waiting for an upstream")
+    await_log("proxy", "cannot use old.moved.test")
+    names.services.clear()
+    names.publish(service, peer)
+    serves(*clients)
+    # A learner with data knows the voter too, but at the address from which it has moved.
+    nodes.stop("learner")
+    nodes.stop("a")
+    moved = url("b.moved.test")
+    serves(nodes.start("voter", "a", listen_peer_urls=moved))
+    learner = nodes.start("learner", "learner", **srv)
+    await_log("learner", "cannot connect to an upstream")
+    names.services.clear()
+    names.publish(service, moved)
+    await_ok(learner, "/v3/kv/range", '{"key": "aw=="}')
+
+
 def main():
     names = isolate()
     results = harness.Results()
@@ -169,6 +191,7 @@ def main():
     for case in (wildcards_take_both_ip_versions, a_silent_name_delays_neither_dials_nor_exits,
                  a_silent_collector_name_delays_neither_requests_nor_exits,
                  srv_records_count_at_the_first_start_only, learners_and_proxies_wait_for_srv_records,
+                 learners_and_proxies_read_a_corrected_srv_record,
                  a_wildcard_proxy_registers_its_own_address_for_the_resolver):
         if names:
             results.case(case.__name__.replace("_", " "), run, case, names)
