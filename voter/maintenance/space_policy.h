@@ -4,6 +4,7 @@
 #include <functional>
 #include <optional>
 
+#include "common/base/backoff.h"
 #include "common/base/ids.h"
 #include "common/base/time.h"
 #include "common/mvcc/types/ops.h"
@@ -59,7 +60,7 @@ class SpacePolicy {
   Time short_since_ = kNever;        // as the leader
   std::optional<mvcc::AlarmOp> requested_;
   Time repeat_at_ = 0;
-  Micros pause_ = 0;
+  Backoff backoff_{kSecond, 8 * kSecond};
 };
 
 }  // namespace coppice::voter
