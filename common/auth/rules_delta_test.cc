@@ -68,7 +68,7 @@ TEST_F(RulesDelta, AfterAMissedOneChangesNothing) {
   EXPECT_FALSE(Send(missed, rules.now, first));
   EXPECT_FALSE(Send(before, rules.now, second));
   EXPECT_EQ(proxy->index, before->index);
-  EXPECT_EQ(first.index, before->index);
+  EXPECT_EQ(first.base->index, before->index);
 }
 
 TEST_F(RulesDelta, ConnectionsAtOneIndexShareTheirRules) {
@@ -87,7 +87,7 @@ TEST_F(RulesDelta, RestoredRulesAreNotMistakenForEmptyOnes) {
   ASSERT_TRUE(Send(restored, empty, first));
   rules.Apply({{Change::Kind::kDeleteUser, "alice"}});
   ASSERT_TRUE(Send(empty, rules.now, first));
-  EXPECT_EQ(EncodeRulesUpdate(nullptr, *proxy), EncodeRulesUpdate(nullptr, *rules.now));
+  EXPECT_EQ(EncodeRulesDelta(nullptr, *proxy), EncodeRulesDelta(nullptr, *rules.now));
 }
 
 TEST_F(RulesDelta, OnlyAChangeThatCanTakeARightAwayRechecksWatches) {

@@ -7,8 +7,6 @@
 namespace coppice::voter {
 namespace {
 
-constexpr Micros kAlarmPauseMax = 8 * kSecond;
-
 bool LacksSpace(std::optional<raft::Condition> condition) {
   return condition == raft::Condition::kShortOfSpace || condition == raft::Condition::kOutOfSpace;
 }
@@ -28,7 +26,6 @@ SpacePolicy::Output SpacePolicy::Step(Time now, const Input& input) {
     alarm = Lead(now, input, output);
   } else {
     short_since_ = room_since_ = replaceable_since_ = kNever;
-    if (input.leader == Leader::kOld && input.caught_up) alarm = FollowOld(input);
   }
   std::optional<mvcc::AlarmOp> wanted;
   if (input.over_quota && !input.quota_alarm && input.leader != Leader::kNone) {
@@ -70,24 +67,13 @@ bool SpacePolicy::Lead(Time now, const Input& input, Output& output) {
   return input.quorum_alarm || (!room && any_lacks);
 }
 
-// That leader would let its followers' disks fill, so one that is short raises the alarm itself.
-// If it clears the alarm while another is still short, that one raises it again.
-bool SpacePolicy::FollowOld(const Input& input) {
-  if (input.own == raft::Condition::kShortOfSpace) {
-    asked_old_leader_ = true;
-    return true;
-  }
-  if (!input.quorum_alarm && !requested_) asked_old_leader_ = false;
-  return input.quorum_alarm && (!asked_old_leader_ || LacksSpace(input.own));
-}
-
 std::optional<mvcc::AlarmOp> SpacePolicy::Pace(Time now,
                                                const std::optional<mvcc::AlarmOp>& wanted) {
   const bool repeats = wanted && requested_ && wanted->member == requested_->member &&
                        wanted->activate == requested_->activate;
   if (repeats && now < repeat_at_) return std::nullopt;
-  pause_ = repeats ? std::min(2 * pause_, kAlarmPauseMax) : kSecond;
-  repeat_at_ = now + pause_;
+  if (!repeats) backoff_.Reset();
+  repeat_at_ = now + backoff_.Next();
   requested_ = wanted;
   return wanted;
 }

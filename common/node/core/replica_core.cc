@@ -202,7 +202,7 @@ void ReplicaCore::OnTurn(Time now) {
     TakeState(now);
   }
   TakeArrived(now);
-  TimeApply(!applier_.caught_up(), [&] { applier_.Resume(now, *log_, applied_); });
+  TimeApply(applier_.given(), [&] { applier_.Resume(now, *log_, applied_); });
   do {
     StepLog(now);
     Apply(now);
@@ -218,7 +218,8 @@ void ReplicaCore::OnTurn(Time now) {
   if (status_.had_round()) applier_.LowerFloor();
   upkeep_.FlushThrough(std::max(applier_.floor(), log_->standing().flush_through));
   const Condition& condition = board_.facts().condition;
-  const bool replays = applier_.behind() || (!condition.ready() && !applier_.caught_up());
+  const bool replays =
+      applier_.overflow_bytes() > 0 || (!condition.ready() && !applier_.caught_up());
   upkeep_.Hurry(replays || condition.low_on_disk);
   upkeep_.Step(now, applied(), applier_.lent());
   turns_.At(NextDeadline());
@@ -229,15 +230,15 @@ void ReplicaCore::OnTurn(Time now) {
 void ReplicaCore::TakeArrived(Time now) {
   TailServer::Arrived arrived = tail_.BeginTurn();
   std::move(arrived.rounds.begin(), arrived.rounds.end(), std::back_inserter(to_gate_));
-  if (arrived.applied != Index(0)) status_.VoterApplied(now, arrived.applied);
+  if (arrived.applied != Index(0)) status_.meter().Reported(now, arrived.applied);
   for (const replica::RenewBundle& bundle : arrived.renewals) enrollment_.Received(now, bundle);
   read_leases_.BeginTurn(now, std::move(arrived.read_leases));
 }
 
 // Returns true if a snapshot is to be installed at the end of this turn.
 bool ReplicaCore::StepCatchUp(Time now) {
-  const std::optional<Index> needed = std::exchange(from_log_.needs_state, std::nullopt);
-  if (catch_up_ == nullptr || !snapshots_.Step(now, needed, *log_, *catch_up_)) return false;
+  const SnapshotPlanner::Input input{std::exchange(from_log_.needs_state, {}), status_.skip_to()};
+  if (catch_up_ == nullptr || !snapshots_.Step(now, input, *log_, *catch_up_)) return false;
   const char* const why = snapshots_.WhyReopen(*catch_up_);
   if (why != nullptr) options_.reopen(why);
   return why == nullptr;
@@ -296,10 +297,7 @@ void ReplicaCore::StepLog(Time now) {
                           to_log_);
   StepLessor(now);
   StepSessions(now);
-  to_log_.version = board_.facts().cluster_version;
-  to_log_.stuck = applier_.stuck();
-  to_log_.failing = applier_.failing();
-  to_log_.behind = applier_.behind();
+  status_.TellLag(log_->standing(), to_log_);
   read_leases_.BeforeLog(now, *log_, LeaseProgress(), to_log_);
   log_->Step(now, std::exchange(to_log_, {}), from_log_);
   applier_.KeepMemoryLimit(log_->standing().keeps_memory_limit);
@@ -338,7 +336,8 @@ void ReplicaCore::Apply(Time now) {
     admission_.Committed(from_log_.committed);
     if (options_.tracing != nullptr) options_.tracing->Committed(from_log_.committed);
     tail_.Add(TailSource::Committed{from_log_.committed});
-    TimeApply(true, [&] { applier_.Apply(now, from_log_.committed, *log_, applied_); });
+    TimeApply(from_log_.committed.back()->index(),
+              [&] { applier_.Apply(now, from_log_.committed, *log_, applied_); });
     from_log_.committed.clear();
   }
   tail_.Step(now, *log_);

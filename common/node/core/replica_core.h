@@ -41,7 +41,6 @@ namespace coppice::node {
 class ReplicaCore final : public CorePort, private io::TurnTask {
  public:
   struct Options : StatusPublisher::Options {
-    replica::ReadGateConfig gate;
     // A voter without learners that follow it keeps itself this fresh; 0: as any.
     Micros refresh_alone = 0;
     Micros token_ttl = 300 * kSecond;
@@ -110,6 +109,7 @@ class ReplicaCore final : public CorePort, private io::TurnTask {
   Index applied() const { return applier_.applied(); }
   Term applied_term() const { return applier_.applied_term(); }
   const Applier& applier() const { return applier_; }
+  const LagVerdict& lag_verdict() const { return status_.verdict(); }
 
  private:
   void OnTurn(Time now) override;
@@ -127,11 +127,16 @@ class ReplicaCore final : public CorePort, private io::TurnTask {
   void StepGate(Time now);
   ReadLeases::Progress LeaseProgress() const { return {applied(), gate_.fresh_as_of()}; }
   template <typename F>
-  void TimeApply(bool has_entries, F apply) {
-    if (!has_entries) return apply();
-    waits_.Set(runtime_.host().clock().Now(), WaitPath::kAll, WaitStage::kApply);
+  void TimeApply(Index committed, F apply) {
+    if (committed == applied()) return apply();
+    const auto note = [&](WaitStage stage) {
+      const Time now = runtime_.host().clock().Now();
+      waits_.Set(now, WaitPath::kAll, stage);
+      status_.meter().Applying(now, applied(), committed);
+    };
+    note(WaitStage::kApply);
     apply();
-    waits_.Set(runtime_.host().clock().Now(), WaitPath::kAll, WaitStage::kNone);
+    note(WaitStage::kNone);
   }
   void TellRegistry(const replica::RegistryChangesPtr& changes);
   void Reply();

@@ -23,8 +23,6 @@ namespace {
 constexpr std::uint8_t kHopsMax = 4;
 constexpr Micros kParkedRetry = 100 * kMillisecond;
 constexpr Micros kHeldCheckInterval = 20 * kMillisecond;
-constexpr Micros kVersionWait = 2 * kSecond;
-constexpr Micros kLeftAfterVersionWait = 2 * kSecond;
 // Requests that end, or are tried again, in one turn: some milliseconds of work.
 constexpr std::size_t kPerTurnMax = 1000;
 constexpr std::size_t kPrefetchAhead = 2;   // requests
@@ -126,7 +124,6 @@ void StateAccess::Write(const api::Request& request, const mvcc::Command& comman
     return replier->FailNotProposed(status);
   }
   if (!facts_->is_leader) return Forward(request, std::move(replier));
-  if (!replier->IsAwaited()) return replier->Fail(api::ToStatus(api::EtcdError::kCanceled));
   const mvcc::ReadView& newest = view();
   const mvcc::Error refusal =
       AccessOf(newest, request).CheckCommand(command, mvcc::LeaseKeysOf(newest));
@@ -182,8 +179,18 @@ bool StateAccess::HasRoom(std::uint64_t result_bytes) const {
          result_bytes <= options_.memory->left() / 8;
 }
 
+void StateAccess::StartUnlessCanceled(std::unique_ptr<api::Replier> replier, Start start) {
+  starting_.emplace_back(std::move(replier), std::move(start));
+  turns_.Now();
+}
+
 void StateAccess::Forward(const api::Request& request, std::unique_ptr<api::Replier> replier) {
-  if (!replier->IsAwaited()) return replier->Fail(api::ToStatus(api::EtcdError::kCanceled));
+  StartUnlessCanceled(std::move(replier), [this, request](std::unique_ptr<api::Replier> to) {
+    SendToLeader(request, std::move(to));
+  });
+}
+
+void StateAccess::SendToLeader(const api::Request& request, std::unique_ptr<api::Replier> replier) {
   if (request.hops > kHopsMax) {
     return replier->FailNotProposed(api::ToStatus(api::EtcdError::kNoLeader));
   }
@@ -192,35 +199,6 @@ void StateAccess::Forward(const api::Request& request, std::unique_ptr<api::Repl
     return Park(request, std::move(replier));
   }
   forwarder_.ToLeader(request, api::MarkResponse(request, loop_, marks(), std::move(replier)));
-}
-
-bool StateAccess::CheckVersion(MinorVersion needed, const api::Request& request,
-                               std::unique_ptr<api::Replier>& replier, NodeId leaving) {
-  const replica::ClusterVersion& version = *facts_->version;
-  if (!facts_->is_leader || needed <= version.storage) return true;
-  if (version.term != facts_->term) {  // an earlier leader's record may be out of date
-    Park(request, std::move(replier));
-    return false;
-  }
-  const std::string why = version.WhyUnavailable(needed, *facts_->members, leaving);
-  if (why.empty()) return true;
-  // The record has a node's version a moment after the node has registered. Shortening the deadline
-  // limits the wait for it, as a node that is down or behind an old relay stays unknown.
-  const auto unknown = [&version](const replica::Registration& member) {
-    return version.Of(member.id) == kUnknownVersion;
-  };
-  if (request.deadline - loop_.now() > kLeftAfterVersionWait &&
-      std::any_of(facts_->members->begin(), facts_->members->end(), unknown)) {
-    api::Request waiting = request;
-    waiting.deadline =
-        std::min(request.deadline, loop_.now() + kVersionWait + kLeftAfterVersionWait);
-    Park(waiting, std::move(replier));
-    return false;
-  }
-  std::exchange(replier, nullptr)
-      ->Fail(MakeStatus(StatusCode::kFailedPrecondition,
-                        "this request needs cluster version " + VersionName(needed) + ": " + why));
-  return false;
 }
 
 bool StateAccess::Permit(api::Clearance clearance, const api::Request& request,
@@ -275,9 +253,23 @@ void StateAccess::Park(const api::Request& request, std::unique_ptr<api::Replier
   turns_.Now();
 }
 
+void StateAccess::ProposeAwaited() {
+  std::vector<WriteIntent> intents = std::exchange(intents_, {});
+  std::erase_if(intents, [this](const WriteIntent& intent) {
+    if (writes_.Find(intent.token)->replier->IsAwaited()) return false;
+    writes_.Take(intent.token).replier->Fail(api::ToStatus(api::EtcdError::kCanceled));
+    return true;
+  });
+  if (!intents.empty()) core_.Propose(options_.index, std::move(intents));
+}
+
 void StateAccess::OnTurn(Time now) {
+  for (auto& [replier, start] : std::exchange(starting_, {})) {
+    replier->IsAwaited() ? start(std::move(replier))
+                         : replier->Fail(api::ToStatus(api::EtcdError::kCanceled));
+  }
   reads_.OnTurn(COPPICE_MUTANT(kAdmitByEarlierClock) ? loop_.wake_time() : now);
-  if (!intents_.empty()) core_.Propose(options_.index, std::exchange(intents_, {}));
+  if (!intents_.empty()) ProposeAwaited();
   if (now >= work_at_) WorkOff(now);
   work_at_ = NextWork(now);
   turns_.At(std::min(work_at_, reads_.NextDeadline()));
