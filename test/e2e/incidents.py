@@ -144,7 +144,8 @@ def a_pause_of_the_quorum_loses_no_node(_):
             time.sleep(12)  # longer than a registration's TTL
             cluster.signal(leader, signal.SIGCONT)
             eventually(lambda: coppicectl.run(address, "put", "key", "resumed").returncode == 0)
-            names = {node["name"] for node in coppicectl.json(address, "cluster")["nodes"]}
+            listed = coppicectl.json(address, "--command-timeout=2s", "--dial-timeout=2s", "cluster")
+            names = {node["name"] for node in listed["nodes"]}
         finally:
             for name in paused:
                 cluster.signal(name, signal.SIGCONT)
