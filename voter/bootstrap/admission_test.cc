@@ -70,6 +70,9 @@ class AdmissionTest : public testing::Test {
   }
   void Stop(int number) {
     Voter& voter = At(number);
+    if (voter.admission == nullptr) return;
+    voter.admission->Abandon();
+    network_.DeliverAll();
     voter.transport.reset();
     network_.DeliverAll();
     voter.admission.reset();
@@ -88,8 +91,7 @@ class AdmissionTest : public testing::Test {
   bool Admitted(int number) { return At(number).result && At(number).result->ok(); }
   bool Waits(int number) { return !At(number).result; }
   void TearDown() override {
-    for (Voter& voter : voters_) voter.transport.reset();
-    network_.DeliverAll();
+    for (int i = 1; i <= static_cast<int>(voters_.size()); ++i) Stop(i);
   }
 
   ManualClock clock_;
