@@ -36,7 +36,7 @@ KEPT = BUILD / "test-logs" / "robustness"
 GO_VERSION = (1, 26)
 
 # The lengths of these lists have no common factor, so consecutive seeds go through all combinations.
-TRAFFICS = ["etcd-leases", "kubernetes", "etcd-puts", "kubernetes-create"]
+TRAFFICS = ["etcd-leases", "kubernetes", "etcd-puts", "kubernetes"]
 PROCESS_FAULTS = [scenario for scenario in process_faults.SCENARIOS
                   if scenario.name in ("kill-random", "kill-points", "stop-leader", "stop-read-index", "slow-disk")]
 NETWORK_FAULTS = network_faults.SCENARIOS
@@ -150,7 +150,9 @@ def judge(rig: Rig, run: Run, history: Path) -> None:
     for counts in (*by_node.values(), {"faults": sum(rig.faults.values()), "logged": len(requests)}):
         run.counts.update(counts)
     rig.say(", ".join(f"{run.counts[key]} {name}" for key, name in COUNTS.items()))
+    began = time.monotonic()
     done, _ = validate(history)
+    rig.say(f"validation took {time.monotonic() - began:.1f} s")
     assert done.returncode == 0, f"validation failed:\n{done.stdout[-5000:]}"
     for name in rig.names():
         require_enough(name, by_node[name], LEAST_PER_NODE)

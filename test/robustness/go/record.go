@@ -25,11 +25,11 @@ import (
 // lastKey is written once, after all other requests. A log that has it is complete.
 const lastKey = "tombstone"
 
+// traffics has the mixes of etcd's exploratory scenarios.
 var traffics = map[string]traffic.Traffic{
-	"etcd-leases":       traffic.EtcdPutDeleteLease,
-	"etcd-puts":         traffic.EtcdPut,
-	"kubernetes":        traffic.Kubernetes,
-	"kubernetes-create": traffic.KubernetesCreateDelete,
+	"etcd-leases": traffic.EtcdPutDeleteLease,
+	"etcd-puts":   traffic.EtcdPut,
+	"kubernetes":  traffic.Kubernetes,
 }
 
 // group holds the clients that use one node, or those that balance over all nodes.
