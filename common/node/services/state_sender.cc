@@ -75,10 +75,9 @@ void StateSender::Send(const api::Request& request, std::unique_ptr<api::Replier
   const auto found = pinned_.find(question.snapshot);
   if (found == pinned_.end()) return SendHead({}, *replier);
   found->second.asked_at = loop_.now();
-  if (question.files && !found->second.resumes) {
+  if (!std::exchange(found->second.resumes, true)) {
     COPPICE_LOG(kInfo, "sending a snapshot to node {:x}", found->second.fetcher);
   }
-  found->second.resumes = question.files.has_value();
   Read(question, std::move(replier));
 }
 
@@ -112,11 +111,11 @@ void StateSender::Begin(std::uint64_t fetcher, StateQuestion question,
 
 // Rows leave out what a compaction has erased, so they are smaller after a large delete.
 bool StateSender::MaySendFiles(const StateQuestion& question) {
-  if (!question.files || question.files->format.empty() || loop_.now() < rows_until_) return false;
+  if (question.files.format.empty() || loop_.now() < rows_until_) return false;
   mvcc::Store& store = state_.store();
   const std::uint64_t bytes = store.DiskBytes();
-  return question.files->format == store.engine()->FileFormat() && question.disk_bytes_max == 0 &&
-         bytes <= std::min(question.files->bytes_max, 2 * store.HistoryBytes() + kGarbageBytesMax);
+  return question.files.format == store.engine()->FileFormat() && question.disk_bytes_max == 0 &&
+         bytes <= std::min(question.files.bytes_max, 2 * store.HistoryBytes() + kGarbageBytesMax);
 }
 
 void StateSender::Read(const StateQuestion& question, std::unique_ptr<api::Replier> replier) {

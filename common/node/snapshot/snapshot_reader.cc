@@ -10,8 +10,7 @@ namespace coppice::node {
 
 StatusOr<std::string> SnapshotReader::Read(const StateQuestion& question) {
   if (checkpoint_ == nullptr && rows_ == nullptr) COPPICE_RETURN_IF_ERROR(Begin());
-  StatePart head{options_.id, mark_.applied, mark_.term, false, {}, question.skip.has_value()};
-  if (question.files) head.history_bytes = options_.history_bytes;
+  StatePart head{options_.id, mark_.applied, mark_.term, false, {}, true, options_.history_bytes};
   std::string out;
   COPPICE_RETURN_IF_ERROR(sends_files() ? ReadFiles(question, head, out)
                                         : ReadRows(question, head, out));
@@ -39,12 +38,11 @@ Status SnapshotReader::Begin() {
 Status SnapshotReader::ReadFiles(const StateQuestion& question, StatePart& head, std::string& out) {
   const std::vector<mvcc::CheckpointFile>& files = checkpoint_->files();
   const std::uint64_t total = TotalSize(files);
-  if (!question.files || question.files->received > total) {
+  if (question.files.received > total) {
     return MakeStatus(StatusCode::kInvalidArgument, "the snapshot has no such part");
   }
-  const std::uint64_t received = question.files->received;
-  const std::uint64_t begin =
-      std::min(total, received + question.skip.value_or(0) * options_.part_bytes);
+  const std::uint64_t received = question.files.received;
+  const std::uint64_t begin = std::min(total, received + question.skip * options_.part_bytes);
   const std::uint64_t end = std::min(total, begin + options_.part_bytes);
   head.last = end == total;
   head.chunk = {.offset = begin};
@@ -65,7 +63,7 @@ Status SnapshotReader::ReadRows(const StateQuestion& question, StatePart& head, 
   starts_.erase(starts_.begin(), std::find(starts_.begin(), starts_.end(), named));
   if (starts_.empty()) starts_.push_back(named);
   // Parts that are passed over were normally read for earlier questions, so this reads only one.
-  const std::size_t wanted = question.skip.value_or(0);
+  const std::size_t wanted = question.skip;
   std::string rows;
   for (std::size_t part = std::min(wanted, starts_.size() - 1); part <= wanted; ++part) {
     COPPICE_RETURN_IF_ERROR(Scan(part, rows));

@@ -215,7 +215,7 @@ void StateFetcher::Advance(const StatePart& part) {
     t.part_bytes += row.key.size() + row.value.size();
   }
   t.bytes += t.part_bytes;
-  if (t.files) t.next.files->received = t.bytes;
+  if (t.files) t.next.files.received = t.bytes;
   if (part.rows.empty()) return;
   t.next.family = part.rows.back().family;
   t.next.from = part.rows.back().key + '\0';

@@ -27,14 +27,6 @@ TEST_F(StateFetcherTest, ANearSourceIsAskedForOnePartAtATime) {
   EXPECT_EQ(most_skipped_, 0U);
 }
 
-TEST_F(StateFetcherTest, AnOldSourceIsAskedForOnePartAtATime) {
-  old_source_ = true;
-  Fill(5);
-  Begin();
-  Finish();
-  EXPECT_EQ(most_skipped_, 0U);
-}
-
 TEST_F(StateFetcherTest, ALostConnectionResumesAtTheFirstMissingPart) {
   Fill(15);
   Begin();
@@ -137,14 +129,6 @@ TEST_F(StateFetcherTest, WhenAllSourcesRefuseEachIsDialedOnceASecond) {
     Step();
   }
   EXPECT_EQ(dialer_.dials, 10);
-}
-
-TEST_F(StateFetcherTest, AnOldFetcherGetsNoNewFlags) {
-  Fill(2);
-  StatePart part;
-  ASSERT_TRUE(DecodeStatePart(Ask({}), part));
-  EXPECT_FALSE(part.skips);
-  EXPECT_FALSE(part.last);
 }
 
 TEST_F(StateFetcherTest, PartsMayBeRequestedInAnyOrder) {

@@ -60,36 +60,30 @@ std::string EncodeStateQuestion(const StateQuestion& question) {
   PutVarint(out, question.snapshot);
   PutVarint(out, static_cast<std::uint64_t>(question.family));
   PutBytes(out, question.from);
-  if (!question.skip) return out;
-  PutVarint(out, *question.skip);
+  PutVarint(out, question.skip);
   PutVarint(out, question.index_bytes_max);
   PutVarint(out, question.disk_bytes_max);
-  if (!question.files) return out;
-  PutBytes(out, question.files->format);
-  PutVarint(out, question.files->bytes_max);
-  PutVarint(out, question.files->received);
+  PutBytes(out, question.files.format);
+  PutVarint(out, question.files.bytes_max);
+  PutVarint(out, question.files.received);
   return out;
 }
 
 bool DecodeStateQuestion(std::string_view bytes, StateQuestion& question) {
   WireReader reader(bytes);
   std::string_view from;
+  std::string_view format;
+  std::uint64_t skip = 0;
   if (!reader.Varint(question.snapshot) || !ReadFamily(reader, question.family) ||
-      !reader.Bytes(from)) {
+      !reader.Bytes(from) || !reader.Varint(skip) || skip > StateQuestion::kSkipMax ||
+      !reader.Varint(question.index_bytes_max) || !reader.Varint(question.disk_bytes_max) ||
+      !reader.Bytes(format)) {
     return false;
   }
   question.from = from;
-  if (reader.done()) return true;
-  std::uint64_t skip = 0;
-  if (!reader.Varint(skip) || skip > StateQuestion::kSkipMax) return false;
   question.skip = skip;
-  if (!reader.done() && !reader.Varint(question.index_bytes_max)) return false;
-  if (!reader.done() && !reader.Varint(question.disk_bytes_max)) return false;
-  if (reader.done()) return true;
-  std::string_view format;
-  if (!reader.Bytes(format)) return false;
-  question.files = {.format = std::string(format)};
-  return reader.Varint(question.files->bytes_max) && reader.Varint(question.files->received);
+  question.files.format = format;
+  return reader.Varint(question.files.bytes_max) && reader.Varint(question.files.received);
 }
 
 void BeginStatePart(const StatePart& part, std::string& out) {

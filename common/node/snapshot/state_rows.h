@@ -20,10 +20,10 @@ struct StateQuestion {
   std::uint64_t snapshot = 0;  // that an earlier part was of; 0: take one now
   mvcc::KvEngine::Family family = mvcc::KvEngine::Family::kMeta;
   std::string from;  // the first row that is wanted, or what comes after it
-  // How many parts after `from` to pass over, because they are requested already. Earlier releases
-  // neither send nor read it, so it is more than 0 only after a part with `skips`.
-  std::optional<std::size_t> skip{};
-  // The sender refuses a new snapshot whose index is larger; 0: no limit. Sent only with `skip`.
+  // How many parts after `from` to pass over, because they are requested already. It is more than 0
+  // only after a part with `skips`.
+  std::size_t skip = 0;
+  // The sender refuses a new snapshot whose index is larger; 0: no limit.
   std::uint64_t index_bytes_max = 0;
   std::uint64_t disk_bytes_max = 0;  // likewise for its size on disk
   struct Files {
@@ -31,7 +31,7 @@ struct StateQuestion {
     std::uint64_t bytes_max = 0;  // it wants rows if the files are larger
     std::uint64_t received = 0;   // bytes of the files; takes the place of `from`
   };
-  std::optional<Files> files{};  // sent only with `skip`; releases before 0.15 ignore it
+  Files files{};
   static constexpr std::size_t kSkipMax = 32;
 };
 
@@ -41,8 +41,7 @@ struct StatePart {
   Term term;                   // which has this term
   bool last = false;
   std::vector<mvcc::KvEngine::Write> rows;
-  bool skips = false;  // the question had a `skip`, and the sender honours it
-  // The rest is sent only if the question had `files`.
+  bool skips = false;               // false in the empty part that precedes files
   std::uint64_t history_bytes = 0;  // of the store, for estimates; 0: unknown
   struct Chunk {
     std::uint64_t offset = 0;                   // in all files together

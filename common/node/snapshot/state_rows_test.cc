@@ -30,16 +30,15 @@ TEST(StateRows, PartsComeBackAsTheyWere) {
 }
 
 TEST(StateRows, QuestionsComeBackAndNonsenseDoesNot) {
-  const StateQuestion question{9, Family::kRev, "after this"};
+  StateQuestion question{9, Family::kRev, "after this", 3};
   StateQuestion read;
   ASSERT_TRUE(DecodeStateQuestion(EncodeStateQuestion(question), read));
   EXPECT_EQ(read.snapshot, 9U);
   EXPECT_EQ(read.family, Family::kRev);
   EXPECT_EQ(read.from, "after this");
-  EXPECT_FALSE(read.skip.has_value());
-  ASSERT_TRUE(DecodeStateQuestion(EncodeStateQuestion(question) + "\3", read));
   EXPECT_EQ(read.skip, 3U);
-  EXPECT_FALSE(DecodeStateQuestion(EncodeStateQuestion(question) + "\41", read)) << "33 parts";
+  question.skip = StateQuestion::kSkipMax + 1;
+  EXPECT_FALSE(DecodeStateQuestion(EncodeStateQuestion(question), read));
   EXPECT_FALSE(DecodeStateQuestion("", read));
   EXPECT_FALSE(DecodeStateQuestion("\1\5\1a", read)) << "there is no such family";
 }

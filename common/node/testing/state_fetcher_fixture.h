@@ -84,9 +84,8 @@ class StateFetcherTest : public testing::Test, public api::Node, public io::Turn
     StateQuestion question;
     ASSERT_TRUE(DecodeStateQuestion(request.bytes, question));
     ++(question.snapshot == 0 ? first_parts_ : later_parts_);
-    most_skipped_ = std::max(most_skipped_, question.skip.value_or(0));
-    if (old_source_) question.skip.reset();
-    if (rows_source_) question.files.reset();
+    most_skipped_ = std::max(most_skipped_, question.skip);
+    if (rows_source_) question.files.format = "another";
     if (!refusal_.ok()) return replier->Fail(std::exchange(refusal_, {}));
     const std::string bytes = EncodeStateQuestion(question);
     api::Request passed = request;
@@ -194,8 +193,7 @@ class StateFetcherTest : public testing::Test, public api::Node, public io::Turn
   int turn_count_ = 0;
   int first_parts_ = 0;  // that were requested
   int later_parts_ = 0;
-  bool old_source_ = false;   // it does not know StateQuestion::skip
-  bool rows_source_ = false;  // it does not know StateQuestion::files
+  bool rows_source_ = false;  // its files have another format
   bool far_stalls_ = false;
   Status refusal_;                         // of the next request
   io::ConnectionHandler* tail_ = nullptr;  // of "far"
