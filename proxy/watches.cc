@@ -106,7 +106,10 @@ void Watches::Resize(const mvcc::EventLimits& limits) {
 
 void Watches::OnStart(rpc::Call& call) {
   if (edge_ != nullptr) return edge_->OnStart(call);
-  call.Finish(api::ToStatus(api::EtcdError::kNoLeader));
+  // etcd's Go client gives a watch up after "no leader", and reopens it after any other
+  // Unavailable.
+  call.Finish(api::ToStatus(call.metadata().has_leader ? api::EtcdError::kNoLeader
+                                                       : api::EtcdError::kTimeout));
 }
 
 // A call that began before the edge was there has no context, and is finished already.

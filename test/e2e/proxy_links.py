@@ -75,6 +75,19 @@ def a_proxy_without_backends_says_so(cluster, network, channel):
     harness.eventually(lambda: health(cluster) == [200, 200])
 
 
+def a_starting_proxy_lets_a_watch_be_retried(cluster, network, _):
+    """etcd's Go client gives a watch up after `no leader`."""
+    for node in cluster.nodes():
+        network.block(node.name, "p1")
+    cluster.kill("p1")
+    cluster.start("p1")
+    harness.eventually(lambda: health(cluster) == [503, 503])
+    with stubs.channel(cluster.node("p1").client) as channel:
+        plain, with_leader = start(channel, "Watch"), start(channel, "Watch", HAS_LEADER)
+        assert (plain.code(), plain.details()) == (grpc.StatusCode.UNAVAILABLE, "etcdserver: request timed out")
+        assert with_leader.details() == "etcdserver: no leader"
+
+
 def a_cut_from_any_one_node_fails_no_later_call(cluster, network, channel):
     events = watch(channel)
     for name in (harness.leader(cluster), harness.follower(cluster), "l1"):
@@ -127,7 +140,7 @@ def run(case):
 def main():
     results = harness.Results()
     short = (an_event_that_takes_seconds_arrives, a_lease_outlives_a_cut_towards_the_leader,
-             a_proxy_without_backends_says_so)
+             a_proxy_without_backends_says_so, a_starting_proxy_lets_a_watch_be_retried)
     long = (a_cut_from_any_one_node_fails_no_later_call, large_reads_share_a_narrow_link_with_writes,
             large_reads_without_a_deadline_outlast_the_default_timeout, a_lease_outlives_large_writes_on_a_narrow_link)
     results.each(long if "long" in sys.argv[1:] else short, through=run)
