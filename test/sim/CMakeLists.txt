@@ -10,7 +10,7 @@ add_subdirectory(clients)
 coppice_library(sim
   SOURCES client.cc committed_log.cc disk.cc durability.cc elections.cc faults.cc grpc_server.cc machine.cc members.cc network.cc plan.cc process.cc
           lifetime_checker.cc read_lease_faults.cc regions.cc safety.cc scheduler.cc shrink.cc snapshots.cc streams.cc traffic.cc transport.cc run.cc world.cc
-          lasting.cc metric_coverage.cc quiet.cc trace_file.cc volume_loss.cc world_settle.cc
+          lasting.cc metric_coverage.cc policy_coverage.cc quiet.cc trace_file.cc volume_loss.cc world_settle.cc
           attach/clients.cc attach/etcd.cc attach/etcd_ports.cc attach/history.cc attach/world.cc
           attach/etcd_users.cc attach/rival.cc attach/tenant.cc
           served_revision.cc stamp_checker.cc

@@ -145,6 +145,15 @@ constexpr CoverageLine kLines[] = {
     {"logins-given-up-by-a-crowd", "an impatient client's login timed out"},
     {"logins-dropped-from-the-queue", "... and a node dropped one without hashing"},
     {"lease-ids-reused-after-a-late-revocation", "a LeaseRevoke had timed out at a paused node"},
+    // Of the policies for slowness and overload (policy_coverage.cc).
+    {"turns-unready-for-slowness", "a node was unready because it trailed the others"},
+    {"turns-stalled", "... or because it had stopped applying"},
+    {"turns-admitting-small-writes", "a leader with a backlog refused large writes"},
+    {"turns-admitting-no-writes", "... or all"},
+    {"turns-without-room-for-entries", "a follower's disk had no room for a longer backlog"},
+    {"turns-skipping-ahead", "a slow follower fetched a snapshot in the place of its backlog"},
+    {"slow-leaders-handed-over", "a leader that applied slowly told another voter to campaign"},
+    {"calls-refused-for-the-budget", "a call did not fit in the clients' memory budget"},
     // Of the end (quiet.cc).
     {"runs-that-became-quiet", "queues drained and elections stopped after the clients had left"},
     {"trees-back-in-shape", "... and learners had the upstreams of a fresh start, and kept them"},

@@ -7,6 +7,7 @@
 #include "common/base/check.h"
 #include "common/base/coding.h"
 #include "common/mvcc/types/event_memory.h"
+#include "test/sim/policy_coverage.h"
 #include "test/sim/streams.h"
 
 namespace coppice::sim {
@@ -104,6 +105,7 @@ class GrpcPort::Channel final : public SocketHandler,
 
   io::Loop& loop() { return target_.slot->loop(); }
   OwnRevisions& own_revisions() { return own_revisions_; }
+  Coverage& coverage() { return target_.slot->process().fabric().coverage; }
   Streams* streams() { return target_.slot->process().fabric().streams; }
   const rpc::MethodSpec* FindMethod(std::string_view path) const {
     for (const rpc::MethodSpec& method : *target_.methods) {
@@ -292,6 +294,7 @@ void GrpcPort::ServerCall::Finish(
   if (checker() != nullptr && stalled) checker()->Closed(checked_);
   if (checker() != nullptr) checker()->Ended(checked_, status);
   if (!status.ok()) out_.clear();
+  CountRefusal(status, channel_.coverage());
   end_.push_back(static_cast<char>(status.code()));
   PutText(end_, MessageOf(status));
   for (const auto& [name, value] : trailers) {

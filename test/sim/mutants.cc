@@ -1,7 +1,10 @@
 #include "test/sim/mutants.h"
 
+#include <algorithm>
+#include <array>
 #include <iterator>
 
+#include "test/sim/feature_mutants.h"
 #include "test/sim/mutant_biases.h"
 
 namespace coppice::sim {
@@ -396,114 +399,19 @@ constexpr Planted kPlanted[] = {
      .by = "H1",
      .known = 1,
      .replace = true},
-    {.mutant = Mutant::kNoBarrier,
-     .name = "attach: release a round without a barrier",
-     .by = "L1, B1, B3, S2",
-     .known = 1,
-     .attach = true},
-    {.mutant = Mutant::kEarlyBarrier,
-     .name = "attach: use a barrier that was already in flight",
-     .by = "L1, B1, B3, S2",
-     .known = 6,
-     .attach = true},
-    {.mutant = Mutant::kNoRaftConfirmation,
-     .name = "attach: release a round on the barrier alone",
-     .by = "L1, B1, B3",
-     .known = 52,
-     .attach = true},
-    {.mutant = Mutant::kIgnoreGap,
-     .name = "attach: skip over a missing revision",
-     .by = "U1, W4, U4",
-     .known = 3,
-     .attach = true},
-    {.mutant = Mutant::kNoSpaceFence,
-     .name = "attach: fence etcd with NOSPACE",
-     .by = "fence",
-     .known = 5,
-     .attach = true},
-    {.mutant = Mutant::kLateKeepAlive,
-     .name = "attach: answer a keep-alive after its round",
-     .by = "E1, rival",
-     .known = 5,
-     .attach = true},
-    {.mutant = Mutant::kServeAtHandOver,
-     .name = "pipeline: count an entry as applied at its hand-over",
-     .by = "L1, B1, B3, register",
-     .known = 4,
-     .bias = Pipelined},
-    {.mutant = Mutant::kReadPastQueue,
-     .name = "pipeline: read the engine without its queued rows",
-     .by = "W4",
-     .known = 2,
-     .bias = Pipelined},
-    {.mutant = Mutant::kFlushPastQueue,
-     .name = "pipeline: flush the engine without its queued rows",
-     .by = "U3, Start",
-     .known = 10,
-     .bias = PipelinedCrashes},
-    {.mutant = Mutant::kSendPastQueue,
-     .name = "pipeline: send a frame ahead of the queued ones",
-     .by = "frames keep their order",
-     .known = 1,
-     .bias = Pipelined},
-    {.mutant = Mutant::kKeepOlderAnswer,
-     .name = "return a read that is older than its connection's last",
-     .by = "connection-reads",
-     .known = 1,
-     .bias = SpreadReads},
-    {.mutant = Mutant::kWithdrawHeldKey,
-     .name = "locks: withdraw a key that another call has returned",
-     .by = "K1",
-     .known = 2,
-     .bias = Locks},
-    {.mutant = Mutant::kObserveByReading,
-     .name = "locks: observe by reading after each event",
-     .by = "K2",
-     .known = 1,
-     .bias = Locks},
-    {.mutant = Mutant::kArchiveByClusterId,
-     .name = "archive: tell histories apart by cluster ID alone",
-     .by = "archive",
-     .known = 3,
-     .replace = true},
-    {.mutant = Mutant::kExportWholeSegment,
-     .name = "archive: export all of the segment that has the time",
-     .by = "archive",
-     .known = 1,
-     .bias = Archives},
-    {.mutant = Mutant::kExportPastEnd,
-     .name = "archive: export from a chain that ends too early",
-     .by = "archive",
-     .known = 1,
-     .bias = Archives},
-    {.mutant = Mutant::kResumeAnyChain,
-     .name = "archive: continue a chain with another history",
-     .by = "archive",
-     .known = 1,
-     .replace = true},
-    {.mutant = Mutant::kSlowVoterUncounted,
-     .name = "progress: a slow voter stops acknowledging entries",
-     .by = "P1-writes, P1-writes-at-a-slow-node, P1-locks, P1-campaigns",
-     .bias = SlowVoterInTheQuorum},
-    {.mutant = Mutant::kReleaseReadsLocally,
-     .name = "progress: release a lock by a read at its own node",
-     .by = "P1-releases-at-a-slow-node, P1-releases-beside-updates",
-     .bias = SlowHolderNode},
-    {.mutant = Mutant::kNewestLoginFirst,
-     .name = "progress: serve the newest login first",
-     .by = "P1-logins",
-     .bias = LoginCrowd},
-    {.mutant = Mutant::kStartCanceledCall,
-     .name = "progress: start a canceled LeaseRevoke",
-     .by = "K1-canceled",
-     .bias = LateRevocation},
 };
-static_assert(std::size(kPlanted) == static_cast<std::size_t>(Mutant::kEnd));
+static_assert(std::size(kPlanted) + std::size(kPlantedInFeatures) ==
+              static_cast<std::size_t>(Mutant::kEnd));
 
 }  // namespace
 
 std::span<const Planted> AllPlanted() {
-  return kPlanted;
+  static constexpr auto kAll = [] {
+    std::array<Planted, static_cast<std::size_t>(Mutant::kEnd)> all{};
+    std::ranges::copy(kPlantedInFeatures, std::ranges::copy(kPlanted, all.begin()).out);
+    return all;
+  }();
+  return kAll;
 }
 
 }  // namespace coppice::sim

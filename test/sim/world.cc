@@ -8,6 +8,7 @@
 #include "common/api/methods.h"
 #include "common/base/check.h"
 #include "test/sim/archive/check_exports.h"
+#include "test/sim/policy_coverage.h"
 #include "test/sim/quiet.h"
 
 namespace coppice::sim {
@@ -42,6 +43,10 @@ World::World(const Plan& plan, const RunOptions& options)
   fabric_.raft_sent = [this](const std::string& from, NodeId to, std::string_view message) {
     durability_.Sent(from, to, message);
     elections_.Sent(message);
+    for (const auto& machine : machines_) {
+      node::StoreTier* const tier = machine->name() == from ? machine->tier_of_store() : nullptr;
+      if (tier != nullptr) CountHandOver(*tier, message, coverage_);
+    }
   };
   fabric_.raft_taken = [this](Process& to, NodeId from, std::string_view message) {
     elections_.Took(to, from, message);
@@ -280,6 +285,7 @@ void World::AfterTurn(Machine& machine) {
     Violated("H1-false-alarm", machine.name() + " sees another history");
   }
   if (machine.tier_of_store() != nullptr) {
+    CountLagPolicies(*machine.tier_of_store(), coverage_);
     snapshots_.Turned(machine);
     lease_faults_->Turned(machine);
     if (auto what = machine.served.Turned(machine, plan_); !what.empty()) Violated("S3", what);
