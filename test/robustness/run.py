@@ -22,7 +22,7 @@ sys.path.insert(0, str(Path(__file__).resolve().parents[1] / "chaos"))
 import harness  # noqa: E402
 import network_faults  # noqa: E402
 import process_faults  # noqa: E402
-from namespaces import INSIDE, enter_namespaces, make_network  # noqa: E402
+from chaos.namespaces import INSIDE, enter_namespaces, make_network  # noqa: E402
 from rig import BACK_S, Rig  # noqa: E402
 from run_report import RunReport, markdown_table  # noqa: E402
 from scenario import Scenario  # noqa: E402
