@@ -394,13 +394,16 @@ void Pool::UpdateStatus(const Entry& entry) {
   placement_.Update(entry, *watches_);
 }
 
-// One that does not speak although its connection stands (stopped, or cut off without a reset)
-// keeps no read that another, which is ready, could answer.
-void Pool::GiveUpHung() {
-  if (!table_.First([](const Backend& each) { return each.usable() && !each.silent; })) return;
+// A backend that is silent, unready or stale keeps no request that a healthier one could answer.
+void Pool::LeaveUnfit() {
+  const std::optional<BackendId> best =
+      table_.First([](const Backend& each) { return each.usable() && !each.silent; });
+  if (!best) return;
+  const bool another_serves = table_[*best].serves();
   for (const auto& [address, entry] : dialer_.entries()) {
-    if (!table_[entry.id].silent) continue;
-    Withdraw(entry.id, [this](const api::Replier& replier) { return owner_.MayRepeat(replier); });
+    const Backend& row = table_[entry.id];
+    if (!row.silent && !(another_serves && row.present() && !row.serves())) continue;
+    Withdraw(entry.id, [&](const api::Replier& each) { return owner_.ShouldLeave(each, row); });
   }
 }
 
@@ -445,7 +448,7 @@ void Pool::Tick() {
   if (std::exchange(reconcile_, false)) Reconcile();
   for (auto& [address, entry] : dialer_.entries()) UpdateStatus(entry);
   if (watches_ != &no_watches_) placement_.Tick(loop_.now(), discovery_, *watches_);
-  GiveUpHung();
+  LeaveUnfit();
   if (lateness <= kTickLate) extras_.Tick(dialer_, table_);
   // After a pause of this process, what others said meanwhile may be unread.
   if (lateness < kTick) GiveUpDeposed();

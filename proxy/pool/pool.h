@@ -47,8 +47,8 @@ class Pool final : public links::Backend::Observer, private links::Lookout::Owne
     // A backend came, went, or reports something else: what could not be routed may go now.
     virtual void OnChange() = 0;
     virtual void OnTick() = 0;  // every 100 ms
-    // Of a request that was sent: whether another backend may get it too.
-    virtual bool MayRepeat(const api::Replier& replier) const = 0;
+    // Whether a request should leave `backend`, which does not serve, for another one.
+    virtual bool ShouldLeave(const api::Replier& replier, const Backend& backend) const = 0;
   };
 
   using WatchHome = proxy::WatchHome;
@@ -159,7 +159,7 @@ class Pool final : public links::Backend::Observer, private links::Lookout::Owne
   void UpdateRow(const Entry& entry, io::Connection& connection);
   void UpdatePlan();
   void UpdateStatus(const Entry& entry);
-  void GiveUpHung();
+  void LeaveUnfit();
   void HeardLeader(Term term);
   void GiveUpDeposed();
 

@@ -425,10 +425,16 @@ void ProxyNode::OnLost(std::vector<links::Unanswered> left) {
   turns_.Now();
 }
 
-bool ProxyNode::MayRepeat(const api::Replier& replier) const {
+// A backend that still speaks answers all but what needs a ReadIndex round. Hedging moves most of
+// that, but not a login, for example.
+bool ProxyNode::ShouldLeave(const api::Replier& replier, const Backend& backend) const {
   const GroupId group = static_cast<const GroupReplier&>(replier).id();
-  return coalescer_.Find(group) != nullptr && TripOf(group).may_repeat &&
-         !TripOf(group).want.backup;
+  if (coalescer_.Find(group) == nullptr) return false;
+  const Trip& trip = TripOf(group);
+  if (!trip.may_repeat || trip.want.backup) return false;
+  return backend.silent ||
+         (trip.hedging == api::Hedging::kNever && !trip.want.leader && trip.want.node == NodeId() &&
+          trip.want.mode == ReadMode::kLinearizable);
 }
 
 void ProxyNode::OnRoom() {

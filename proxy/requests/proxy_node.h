@@ -84,7 +84,7 @@ class ProxyNode final : public api::Node,
   void OnRoom() override;
   void OnTick() override { hedger_.Probe(*this); }
   void OnLost(std::vector<links::Unanswered> left) override;
-  bool MayRepeat(const api::Replier& replier) const override;
+  bool ShouldLeave(const api::Replier& replier, const Backend& backend) const override;
   void OnRules(std::uint64_t connection, std::string_view update) override;
   void OnConnectionLost(std::uint64_t connection) override { check_.ConnectionLost(connection); }
 

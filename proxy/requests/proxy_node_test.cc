@@ -136,6 +136,18 @@ TEST_F(ProxyNodeTest, AReadOfALearnerThatDiesIsAnsweredByAnother) {
   EXPECT_TRUE(outcome.status.ok()) << outcome.status;
 }
 
+TEST_F(ProxyNodeTest, ALoginLeavesALearnerThatBecomesUnready) {
+  learner.answer = other_learner.answer = FakeBackend::Answer::kHold;
+  Start(All());
+  const Outcome& outcome = Ask(api::Method::kAuthenticate, "login");
+  Until([&] { return learner.held() + other_learner.held() == 1; });
+  NotHolder().answer = FakeBackend::Answer::kOk;
+  Holder().state.ready = false;
+  loop.Post([&] { Holder().Say(); });
+  Until([&] { return outcome.answers > 0; });
+  EXPECT_TRUE(outcome.status.ok()) << outcome.status;
+}
+
 TEST_F(ProxyNodeTest, AReadThatALearnerCannotAnswerGoesElsewhere) {
   learner.answer = FakeBackend::Answer::kUnavailable;
   Start({&leader, &learner});
