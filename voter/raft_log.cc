@@ -394,7 +394,10 @@ void RaftLog::SendRound(const ReadGate::SendRound& round) {
 void RaftLog::FollowLeader(Output& output) {
   const raft::Status& status = driver_.status();
   const bool led = std::exchange(led_, leads());
-  if (led_ && !led) look_at_joining_ = 0;
+  if (led_ && !led) {
+    look_at_joining_ = 0;
+    slow_leader_.Elected(status.appointed);
+  }
   if (status.leader == leader_ && led == led_) return;
   if (led_) {
     COPPICE_LOG(kInfo, "became leader at term {}", status.term.value());

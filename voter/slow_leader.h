@@ -1,5 +1,7 @@
 #pragma once
 
+#include <algorithm>
+
 #include "common/base/backoff.h"
 #include "common/base/time.h"
 #include "common/node/lag.h"
@@ -15,6 +17,10 @@ class SlowLeader {
         pause_max_(300 * election_timeout),
         backoff_(10 * election_timeout, pause_max_) {}
 
+  // Leadership that no hand-over has brought is not circling, so it may leave at once.
+  void Elected(bool appointed) {
+    if (!appointed) allowed_at_ = std::min(allowed_at_, attempted_at_);
+  }
   bool MayHandOver(Time now, node::LagVerdict::HandOver verdict) const {
     using enum node::LagVerdict::HandOver;
     // A transfer refuses writes for up to an election timeout, so they get as long in between.

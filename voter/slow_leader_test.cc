@@ -31,6 +31,14 @@ TEST_F(SlowLeaderTest, WaitsLongerAfterEachAttemptUntilAQuietPeriod) {
   EXPECT_EQ(Attempts(20, HandOver::kAfterBackoff), (std::vector<int>{0, 10}));
 }
 
+TEST_F(SlowLeaderTest, OnlyALeaderThatWasAppointedKeepsWaiting) {
+  Attempts(11, HandOver::kAfterBackoff);
+  leader.Elected(/*appointed=*/true);
+  EXPECT_TRUE(Attempts(5, HandOver::kAfterBackoff).empty());
+  leader.Elected(/*appointed=*/false);
+  EXPECT_EQ(Attempts(41, HandOver::kAfterBackoff), (std::vector<int>{0, 40}));
+}
+
 TEST_F(SlowLeaderTest, AnUrgentHandOverWaitsOnlyForTheLastOne) {
   Attempts(1, HandOver::kAfterBackoff);
   EXPECT_EQ(Attempts(5, HandOver::kAtOnce), (std::vector<int>{1, 3}));

@@ -176,7 +176,10 @@ Status Core::Impl::status() const {
   status.durable = durable_;
   status.first_in_window = log_.first_in_window();
   status.silent_leaders = silent_leaders_;
-  if (const auto* leads = std::get_if<Leader>(&role_)) status.round_trip = leads->round_trip;
+  if (const auto* leads = std::get_if<Leader>(&role_)) {
+    status.round_trip = leads->round_trip;
+    status.appointed = leads->appointed;
+  }
   return status;
 }
 

@@ -187,7 +187,8 @@ struct Status {
   Index durable;  // our own log is on disk up to here
   Index first_in_window;
   std::uint64_t silent_leaders = 0;  // that this node has replaced (Pulse), since the start
-  Micros round_trip = 0;  // of the network, from a leader to its nearest quorum; 0 = unknown
+  Micros round_trip = 0;   // of the network, from a leader to its nearest quorum; 0 = unknown
+  bool appointed = false;  // it leads because its predecessor handed over
 };
 
 // A Raft node's decisions. Pure: no I/O, clock, threads or randomness of its own; the same inputs

@@ -134,6 +134,7 @@ void Core::Impl::BecomeCandidate(bool transfer) {
   Candidate next;
   next.votes[config_.id] = true;
   next.election_at = DrawElectionTime();
+  next.appointed = transfer;
   if (const auto* before = std::get_if<PreCandidate>(&role_)) {
     next.round_trip = before->campaign.round_trip;
   }
@@ -257,6 +258,7 @@ void Core::Impl::BecomeLeader() {
   if (pulse_.stopped()) ++silent_leaders_;
   pulse_.Reset(now_);
   Leader next;
+  if (const auto* candidate = std::get_if<Candidate>(&role_)) next.appointed = candidate->appointed;
   for (const NodeId id : MembersOf(configuration())) {
     if (id != config_.id) next.peers.emplace(id, Progress(log_.last_index() + 1, now_));
   }

@@ -54,7 +54,8 @@ struct PreCandidate {
 struct Candidate {  // thesis section 3.4
   std::map<NodeId, bool> votes;
   Time election_at = 0;
-  Micros round_trip = 0;  // as its pre-vote measured
+  Micros round_trip = 0;   // as its pre-vote measured
+  bool appointed = false;  // by a TimeoutNow
 };
 
 struct Transfer {  // thesis section 3.10
@@ -73,6 +74,7 @@ struct Leader {
   Time probe_rest_at = kNever;  // when a read round goes to those who were not asked at first
   Time paced_at = kNever;       // when a distant peer may be sent the entries that wait
   Micros round_trip = 0;        // to the nearest quorum, as of the last heartbeat
+  bool appointed = false;       // as the candidate was
   std::optional<Transfer> transfer;
   Time hand_over_from = 0;  // an unhealthy leader takes writes between failed transfers
 };

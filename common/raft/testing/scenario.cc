@@ -293,7 +293,7 @@ void Scenario::Install(std::uint64_t id, std::uint64_t from) {
     return;
   }
   const HardState hard = node.disk.hard_state;
-  node.disk = BootState{hard, source.configuration(), index, term, index, {}, {}, index};
+  node.disk = BootState{hard, source.configuration(), index, term, index, {}, {}, {}, index};
   Step(id, SnapshotSaved{index, term, node.disk.configuration});
 }
 
