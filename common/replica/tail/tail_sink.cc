@@ -10,6 +10,7 @@ namespace {
 
 constexpr Micros kSearchTime = 3 * kSecond;  // after which no further node is asked
 constexpr Micros kEntriesTimeout = 2 * kSecond;
+constexpr int kFailuresPerVoterTurn = 3;
 constexpr Micros kDetourMax = 20 * kMillisecond;  // by which a handshake may take longer
 
 }  // namespace
@@ -140,6 +141,7 @@ void TailSink::Adopt(Time now, const TailState& state, Output& out) {
   if (cluster_id_ == 0) cluster_id_ = state.cluster_id;
   current_ = std::exchange(probe_, {});
   current_.since = now;
+  failed_probes_ = 0;
   current_.entries_due = now + kEntriesTimeout;
   patience_.Subscribed(now);
   current_.backlog = state.commit;
@@ -323,7 +325,9 @@ void TailSink::Act(Time now, Output& out) {
     if (home->not_before <= now) return StartProbe(now, *home, Purpose::kReturn, out);
   }
   if (current_.id != 0 && now < StuckAt()) return StartMove(now, out);
-  if (Peer* peer = Pick(now)) {
+  Peer* peer = TakeVoterTurn(now);
+  if (peer == nullptr) peer = Pick(now);
+  if (peer != nullptr) {
     StartProbe(now, *peer, Purpose::kReplace, out);
   } else if (current_.id != 0) {
     probe_pause_until_ = now + config_.heartbeat;
@@ -365,6 +369,7 @@ void TailSink::DropProbe(Time now, bool failed, Output& out) {
     peer->not_before = now + (failed ? peer->backoff.Next(rng_) : config_.heartbeat);
   }
   if (current_.id != 0) probe_pause_until_ = now + config_.heartbeat;
+  if (failed && probe_.purpose == Purpose::kReplace) ++failed_probes_;
   probe_ = {};
 }
 
@@ -405,6 +410,19 @@ int TailSink::Rank(Time now, const Peer& peer) const {
   if (peer.candidate.configured) return 0;
   if (zone_.IsYounger(peer.candidate.id)) return 42;  // following it would stop it following us
   return peer.candidate.voter ? 10 : 20;
+}
+
+// With enough unreachable nodes, one of them is always due and outranks the leader. So after a few
+// failures, the voter that has waited longest goes first.
+TailSink::Peer* TailSink::TakeVoterTurn(Time now) {
+  if (failed_probes_ < kFailuresPerVoterTurn) return nullptr;
+  Peer* next = nullptr;
+  for (Peer& peer : peers_) {
+    if (!peer.candidate.voter || peer.candidate.address == current_.address) continue;
+    if (peer.not_before <= (next == nullptr ? now : next->not_before - 1)) next = &peer;
+  }
+  if (next != nullptr) failed_probes_ = 0;
+  return next;
 }
 
 TailSink::Peer* TailSink::Pick(Time now) {

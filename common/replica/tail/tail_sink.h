@@ -207,6 +207,7 @@ class TailSink {
   void GrantCredit(Output& out);
   bool TakeEntry(const EntryPtr& entry, std::string& error, Output& out);
   void NoteCommit(Index commit);
+  Peer* TakeVoterTurn(Time now);
   Peer* Pick(Time now);
   int Rank(Time now, const Peer& peer) const;
   Time StuckAt() const;
@@ -225,6 +226,7 @@ class TailSink {
   Link current_;
   Link probe_;
   std::uint64_t last_link_ = 0;
+  int failed_probes_ = 0;       // since the last subscription or TakeVoterTurn
   Time probe_pause_until_ = 0;  // between looks at others while stuck
   std::string home_;            // the upstream that said Behind; empty = none
   Path path_;

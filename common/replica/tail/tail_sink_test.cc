@@ -151,6 +151,23 @@ TEST(TailSink, RelaysWithoutAVoterAboveThemDoNotKeepItFromTheLeader) {
   EXPECT_EQ(f.address, "leader");
 }
 
+TEST(TailSink, UnreachableRelaysDoNotKeepItFromTheLeader) {
+  SinkFixture f;
+  std::vector<TailCandidate> candidates{Configured("leader")};
+  for (std::uint64_t id = 60; id < 80; ++id) {
+    candidates.push_back({"relay " + std::to_string(id), NodeId(id), false, false});
+  }
+  const auto leader = f.Subscribed(candidates, {NodeId(1)});
+  f.Do(Sink::State{leader, f.StateOf({NodeId(1)}, true)});
+  f.Do(Sink::ConnectionLost{leader});
+  for (const Time until = f.now + 5 * kSecond; f.now < until;) {
+    f.now = std::max(f.now, f.sink.NextDeadline());
+    const auto& dialed = f.Do(Sink::Timer{}).connect;
+    if (!dialed.empty() && dialed[0].address == "leader") return;
+  }
+  FAIL() << "it has dialed only relays";
+}
+
 TEST(TailSink, LeavesAnUpstreamWhosePathComesToContainIt) {
   SinkFixture f;
   const auto link = f.Subscribed({Configured("a")}, {NodeId(1)});
