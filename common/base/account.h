@@ -42,6 +42,7 @@ class Share {
   }
   std::size_t client_max() const { return client_max_; }
   std::size_t used() const { return used_; }
+  std::size_t spare() const { return taken_ - used_; }  // taken from the budget in advance
   Budget* budget() const { return budget_; }
 
  private:

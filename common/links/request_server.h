@@ -89,6 +89,7 @@ class RequestServer final : public io::ConnectionHandler {
   std::uint64_t received() const { return received_; }                 // requests since the start
   std::uint64_t reads_received() const { return reads_received_; }
   std::size_t connections() const { return peers_.size(); }
+  const Share& share() const { return *share_; }
   // The connections are about to end with the loop: answers go nowhere from here on.
   void Forget();
   void CloseAll(const Status& reason);

@@ -136,9 +136,17 @@ void Lasting::Cut(const Outsider& outsider) {
   const HostId host = outsider.machine->host();
   const Fault fault = outsider.fault;
   const Micros latency = rng_.Between(100 * kMillisecond, 500 * kMillisecond);
+  // A leader that reaches a quorum stays, and Raft gives a voter that it does not reach no way
+  // around it. So a voter loses all of the core's voters, or none.
+  const bool loses_voters = rng_.Chance(0.5);
+  const auto is_lost = [&](int other) {
+    const bool core = std::ranges::count(healthy_, other) + std::ranges::count(slow_, other) > 0;
+    const bool voters = std::max<int>(host, other) < world_.plan().voters;
+    return core && voters ? loses_voters : rng_.Chance(0.5);
+  };
   for (HostId other = 0; other < static_cast<HostId>(world_.machines()); ++other) {
     if (other == host) continue;
-    const bool both = fault == Fault::kCutOff || (fault == Fault::kPartlyCut && rng_.Chance(0.5));
+    const bool both = fault == Fault::kCutOff || (fault == Fault::kPartlyCut && is_lost(other));
     if (both || fault == Fault::kDeaf) network.SetCut(other, host, true);
     if (both || fault == Fault::kMute) network.SetCut(host, other, true);
     if (fault != Fault::kSlowLinks) continue;

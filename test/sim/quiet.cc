@@ -27,7 +27,6 @@ struct QueueGauge {
   std::string_view name;
 };
 constexpr QueueGauge kQueueGauges[] = {
-    {NodeRole::kVoter, "coppice_memory_budget_used_bytes"},
     {NodeRole::kVoter, "coppice_logins_waiting"},
     {NodeRole::kVoter, "coppice_read_lease_writes_waiting"},
     {NodeRole::kVoter, "etcd_server_proposals_pending"},
@@ -61,6 +60,12 @@ void CheckGaugesExist(Machine& machine) {
   }
 }
 
+std::size_t ClientBytes(node::StoreTier& tier) {
+  std::size_t bytes = tier.runtime().memory().used();
+  for (int i = 0; i < tier.io_count(); ++i) bytes -= tier.io(i).requests().share().spare();
+  return bytes;
+}
+
 std::string Queued(const std::vector<Machine*>& running) {
   for (Machine* const machine : running) {
     for (const QueueGauge& gauge : kQueueGauges) {
@@ -69,6 +74,9 @@ std::string Queued(const std::vector<Machine*>& running) {
     }
     node::StoreTier* const tier = machine->tier_of_store();
     if (tier != nullptr && tier->catch_up().busy()) return machine->name() + " fetches a snapshot";
+    const std::size_t bytes =
+        tier != nullptr ? ClientBytes(*tier) : machine->proxy()->runtime().memory().used();
+    if (bytes != 0) return fmt::format("{} holds {} bytes for clients", machine->name(), bytes);
   }
   return {};
 }

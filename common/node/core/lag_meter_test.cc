@@ -28,7 +28,7 @@ struct LagMeterTest : testing::Test {
   void CommitAndApplyAfter(Micros wait) {
     meter.Applying(now, Index(own), Index(own + 1));
     now += wait;
-    ++own;
+    others = ++own;
     meter.Applying(now, Index(own), Index(own));
     Step();
   }
@@ -49,9 +49,9 @@ TEST_F(LagMeterTest, ANodeIsSlowUntilItHasKeptUpForAWhile) {
   EXPECT_FALSE(slow());
   Pass(8 * kSecond, 0, 10);
   EXPECT_TRUE(slow());
-  Pass(4 * kSecond, 0, 100000);
+  Pass(kSecond, 0, 100000);
   EXPECT_TRUE(slow());
-  Pass(2 * kSecond, 0, 0);
+  Pass(WaitTimes::kRemembered, 0, 0);
   EXPECT_FALSE(slow());
   EXPECT_EQ(changes, 2);
 }

@@ -48,13 +48,14 @@ void AddLeaseEnds(const Evidence& evidence, History& out) {
   for (const Oracle::Mutation& done : evidence.oracle.mutations()) {
     if (!done.changed() || !ends.contains(done.after)) continue;
     for (const auto& change : evidence.oracle.model().At(done.after)) {
-      if (change.kv.key.starts_with(kLeasedKeys) || IsLockKey(change.kv.key)) continue;
+      const std::string& key = change.kv.key;
+      if (key.starts_with(kLeasedKeys) || IsLockKey(key) || IsPatientKey(key)) continue;
       Record& record = out.emplace_back();
       record.kind = RecordKind::kDelete;
       record.invoke = evidence.committed_at[done.index.value() - 1];
       record.end = evidence.acks.FirstAt(done.after);
       record.outcome = record.end == kNever ? RecordOutcome::kUnknown : RecordOutcome::kOk;
-      record.key = change.kv.key;
+      record.key = key;
       record.revision = record.mod_revision = done.after;
     }
   }

@@ -6,6 +6,7 @@
 
 #include "etcd/lock.pb.h"
 #include "etcd/rpc.pb.h"
+#include "test/sim/clients/record.h"
 
 namespace coppice::sim {
 namespace {
@@ -27,7 +28,7 @@ Response Parsed(std::string_view bytes) {
 Patient::Patient(const PatientWorld& world, const Options& options)
     : world_(world),
       options_(options),
-      key_(fmt::format("core/{}", options.number)),
+      key_(fmt::format("{}{}", kPatientKeys, options.number)),
       rng_(options.seed, kStreamPatients + static_cast<std::uint64_t>(options.number)),
       lease_((options.number + std::int64_t{1}) << 52),
       calls_(world, options.healthy, Rng(rng_.Next(), 0)) {}
@@ -105,7 +106,7 @@ void Patient::AddNamespaceCheck() {
     bool found = false;
     for (const auto& kv : range.kvs()) {
       found = found || kv.key() == key_;
-      if (!kv.key().starts_with("core/")) world_.violated("namespace", "it shows " + kv.key());
+      if (!kv.key().starts_with(kPatientKeys)) world_.violated("namespace", "it shows " + kv.key());
     }
     if (!found) world_.violated("namespace", "it lacks " + key_);
   });

@@ -184,6 +184,12 @@ inline bool IsLockKey(std::string_view key) {
   return key.starts_with(kLockName);
 }
 
+// The clients of the lasting phase record no operations. Their keys may be in a namespace.
+constexpr std::string_view kPatientKeys = "core/";
+inline bool IsPatientKey(std::string_view key) {
+  return key.find(kPatientKeys) != std::string_view::npos;
+}
+
 // One call of a client that contends for it.
 struct LockCall {
   enum class Kind : std::uint8_t { kGrant, kAcquire, kProclaim, kRelease, kRevoke };
