@@ -81,7 +81,7 @@ void TailSink::OnProbeState(Time now, const TailState& state, Output& out) {
     if (!state.path.empty()) peer->candidate.id = state.path.front();
   }
   if (const std::string objection = Objection(state); !objection.empty()) {
-    if (probe_.purpose != Purpose::kMove) {
+    if (probe_.purpose == Purpose::kReplace) {
       out.notes.push_back(fmt::format("upstream {} refused: {}", probe_.address, objection));
     }
     return DropProbe(now, true, out);
@@ -369,7 +369,8 @@ void TailSink::DropProbe(Time now, bool failed, Output& out) {
     peer->not_before = now + (failed ? peer->backoff.Next(rng_) : config_.heartbeat);
   }
   if (current_.id != 0) probe_pause_until_ = now + config_.heartbeat;
-  if (failed && probe_.purpose == Purpose::kReplace) ++failed_probes_;
+  const bool stale = now >= patience_.round_sent_at() + kSearchTime;
+  if ((failed || stale) && probe_.purpose == Purpose::kReplace) ++failed_probes_;
   probe_ = {};
 }
 
@@ -412,8 +413,8 @@ int TailSink::Rank(Time now, const Peer& peer) const {
   return peer.candidate.voter ? 10 : 20;
 }
 
-// With enough unreachable nodes, one of them is always due and outranks the leader. So after a few
-// failures, the voter that has waited longest goes first.
+// A node that is of no use may always be due, and outrank the leader. So after a few failures, the
+// voter that has waited longest goes first.
 TailSink::Peer* TailSink::TakeVoterTurn(Time now) {
   if (failed_probes_ < kFailuresPerVoterTurn) return nullptr;
   Peer* next = nullptr;

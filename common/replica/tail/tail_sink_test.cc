@@ -153,7 +153,7 @@ TEST(TailSink, RelaysWithoutAVoterAboveThemDoNotKeepItFromTheLeader) {
 
 TEST(TailSink, UnreachableRelaysDoNotKeepItFromTheLeader) {
   SinkFixture f;
-  std::vector<TailCandidate> candidates{Configured("leader")};
+  std::vector<Sink::Candidate> candidates{Configured("leader")};
   for (std::uint64_t id = 60; id < 80; ++id) {
     candidates.push_back({"relay " + std::to_string(id), NodeId(id), false, false});
   }
@@ -166,6 +166,21 @@ TEST(TailSink, UnreachableRelaysDoNotKeepItFromTheLeader) {
     if (!dialed.empty() && dialed[0].address == "leader") return;
   }
   FAIL() << "it has dialed only relays";
+}
+
+TEST(TailSink, NorDoesAFollowerWithoutRounds) {
+  SinkFixture f;
+  const auto leader = f.Subscribed({Configured("leader")}, {NodeId(1)});
+  f.Do(Sink::Refused{leader, {TailRefusal::kUseFollower, {"dead", "slow"}}});
+  f.Do(Sink::State{f.out.connect.at(0).link, f.StateOf({NodeId(2)})});
+  TailState stale = f.StateOf({NodeId(3)});
+  stale.round_age = -1;
+  for (int i = 0; i < 50; ++i) {
+    const auto link = f.NextConnect();
+    if (f.address == "leader") return;
+    f.Do(Sink::State{link, stale});
+  }
+  FAIL() << "it has dialed only the follower";
 }
 
 TEST(TailSink, LeavesAnUpstreamWhosePathComesToContainIt) {
