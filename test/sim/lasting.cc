@@ -103,12 +103,13 @@ void Lasting::ChooseVoters() {
     if (!machine.expected() || machine.rejoining) continue;
     (plan.lasting.AppliesSlowly(i) ? slow_ : others).push_back(i);
   }
-  const auto size = static_cast<std::size_t>(plan.voters / 2 + (rng_.Chance(0.8) ? 1 : 2));
+  const std::size_t quorum = static_cast<std::size_t>(plan.voters) / 2 + 1;
+  const std::size_t size = quorum + (rng_.Chance(0.8) ? 0 : 1);
   while (!others.empty() && healthy_.size() + slow_.size() < size) {
     healthy_.push_back(AnyOf(others));
     std::erase(others, healthy_.back());
   }
-  if (!slow_.empty() && healthy_.size() + 1 == static_cast<std::size_t>(plan.voters / 2 + 1)) {
+  if (!slow_.empty() && healthy_.size() + 1 == quorum) {
     world_.coverage().Add("quorums-that-need-a-slow-voter");
   }
 }

@@ -90,6 +90,14 @@ Machine* UpstreamOf(Machine& machine, const std::vector<Machine*>& running) {
   return found == running.end() ? nullptr : *found;
 }
 
+bool IsBelow(Machine& machine, Machine& above, const std::vector<Machine*>& running) {
+  Machine* at = &machine;
+  for (std::size_t hops = 0; hops < running.size() && at != nullptr && at != &above; ++hops) {
+    at = UpstreamOf(*at, running);
+  }
+  return at == &above;
+}
+
 // Whether a fresh start would put `learner`, whose flags name the voters, below `follower` instead.
 bool WouldPrefer(World& world, Machine& learner, Machine& follower) {
   const Plan& plan = world.plan();
@@ -112,11 +120,15 @@ std::string Misplaced(World& world, const std::vector<Machine*>& running) {
   for (Machine* const learner : running) {
     if (learner->learner() == nullptr) continue;
     Machine* const upstream = UpstreamOf(*learner, running);
-    if (upstream == nullptr) return learner->name() + " has no upstream";
+    if (learner->learner()->tail().sink().upstream_address().empty()) {
+      return learner->name() + " has no upstream";
+    }
+    if (upstream == nullptr) continue;  // a voter whose damage has not shown yet
     const std::string follows = fmt::format("{} follows {}", learner->name(), upstream->name());
     const int relay = plan.learner_parents[static_cast<std::size_t>(learner->host() - plan.voters)];
     if (relay >= 0) {
-      if (plan.regions.zones || upstream->host() == plan.voters + relay) continue;
+      Machine& named = world.machine(static_cast<std::size_t>(plan.voters) + relay);
+      if (plan.regions.zones || upstream == &named || IsBelow(named, *learner, running)) continue;
       return follows + ", and not the relay in its flags";
     }
     for (Machine* const other : running) {

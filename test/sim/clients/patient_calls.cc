@@ -7,6 +7,7 @@
 #include "common/api/errors.h"
 #include "etcd/rpc.pb.h"
 #include "test/sim/clients/account.h"
+#include "test/sim/clients/record.h"
 
 namespace coppice::sim {
 namespace {
@@ -108,7 +109,8 @@ void PatientCalls::Answered(const InsistingPtr& call) {
     return call->then(reply);
   }
   After(rng_.Between(kAttemptPauseMax / 4, kAttemptPauseMax), [this, call] {
-    if (call->is_login || !api::IsAuthRefusal(call->last.status)) return Repeat(call);
+    const bool refused = RefusalIn(MessageOf(call->last.status)) != mvcc::Error::kNone;
+    if (call->is_login || !refused) return Repeat(call);
     LogIn(login_endpoint_, [this, call](const Reply& /*login*/) { Repeat(call); });
   });
 }
