@@ -158,7 +158,8 @@ TEST_F(GathererTest, AnotherNodeAtThePeerUrlIsNotTakenForIt) {
 }
 
 TEST_F(GathererTest, AProxyIsNotCalledSilentIfNoVoterCanAskIt) {
-  AddLearner(/*features=*/0);
+  AddLearner();
+  roster.nodes.back().peer_urls = {"http://far:99"};  // nothing listens there
   roster.nodes.back().role = NodeRole::kVoter;
   roster.nodes.emplace_back().id = NodeId(50);
   roster.nodes.back().role = NodeRole::kProxy;
