@@ -29,6 +29,7 @@ coppice_test(replica_test
     read/read_queue_test.cc
     registry/registry_feed_test.cc
     registry/registry_test.cc
+    tail/tail_choice_test.cc
     tail/tail_credit_test.cc
     tail/tail_search_test.cc
     tail/tail_sink_test.cc
