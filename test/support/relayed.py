@@ -20,7 +20,9 @@ def relayed(voters, learners, extra=None):
 
         def behind_network(node):
             words = command(node)
-            words[words.index("--listen-peer-urls") + 1] = f"http://{node.host}:{node.client_port + 1 + network.offset}"
+            if "--listen-peer-urls" in words:  # the proxy has none
+                url = f"http://{node.host}:{node.client_port + 1 + network.offset}"
+                words[words.index("--listen-peer-urls") + 1] = url
             return words
 
         cluster.command = behind_network
