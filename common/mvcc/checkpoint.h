@@ -30,6 +30,8 @@ class Checkpoint {
   // Appends exactly `size` bytes of files()[file] to `out`.
   virtual Status Read(std::size_t file, std::uint64_t offset, std::size_t size,
                       std::string& out) const = 0;
+  // Reads that file, and checks its checksums. DataLoss if it is corrupt.
+  virtual Status Verify(std::size_t /*file*/) const { return OkStatus(); }
   // That file will not be read again.
   virtual void Release(std::size_t /*file*/) {}
   // Whether the disk is nearly full, and destroying this checkpoint would free some of it.

@@ -15,6 +15,7 @@
 
 #include "common/mvcc/rocksdb/rocksdb_reader.h"
 #include "rocksdb/env.h"
+#include "rocksdb/sst_file_reader.h"
 #include "rocksdb/version.h"
 
 namespace coppice::mvcc {
@@ -30,8 +31,9 @@ Status CheckpointError(std::string_view action, const std::string& path, int err
 }
 
 Status CheckpointStatus(const rocksdb::Status& status) {
-  return status.ok() ? OkStatus()
-                     : MakeStatus(StatusCode::kInternal, "rocksdb: " + status.ToString());
+  if (status.ok()) return OkStatus();
+  return MakeStatus(status.IsCorruption() ? StatusCode::kDataLoss : StatusCode::kInternal,
+                    "rocksdb: " + status.ToString());
 }
 
 Status AppendFromFile(const std::string& path, std::uint64_t offset, std::size_t size,
@@ -105,6 +107,15 @@ class LinkedCheckpoint final : public Checkpoint {
   Status Read(std::size_t file, std::uint64_t offset, std::size_t size,
               std::string& out) const override {
     return AppendFromFile(PathOf(files_[file].name), offset, size, out);
+  }
+  // ReadMark has checked the manifest. The blob files of early releases are checked by reading
+  // rows.
+  Status Verify(std::size_t file) const override {
+    if (!files_[file].name.ends_with(".sst")) return OkStatus();
+    const rocksdb::Options options;
+    rocksdb::SstFileReader table(options);
+    COPPICE_RETURN_IF_ERROR(CheckpointStatus(table.Open(PathOf(files_[file].name))));
+    return CheckpointStatus(table.VerifyChecksum());
   }
   void Release(std::size_t file) override { unlink(PathOf(files_[file].name).c_str()); }
 

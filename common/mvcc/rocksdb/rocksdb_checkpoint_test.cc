@@ -101,6 +101,20 @@ TEST_F(RocksDbCheckpointTest, OpeningRemovesTheLinksThatACrashLeft) {
   EXPECT_FALSE(std::filesystem::exists(path_ + "/sending"));
 }
 
+TEST_F(RocksDbCheckpointTest, DamageInAnyOfItsTablesIsFound) {
+  const auto checkpoint = engine_->TakeCheckpoint().value();
+  int tables = 0;
+  for (std::size_t file = 0; file < checkpoint->files().size(); ++file) {
+    const auto& [name, size] = checkpoint->files()[file];
+    EXPECT_EQ(checkpoint->Verify(file), OkStatus());
+    if (!name.ends_with(".sst")) continue;
+    std::fstream(path_ + "/" + name).seekp(4).write("bad disk", 8);
+    EXPECT_EQ(checkpoint->Verify(file).code(), StatusCode::kDataLoss);
+    ++tables;
+  }
+  EXPECT_GE(tables, 2);
+}
+
 TEST_F(RocksDbCheckpointTest, DamageInACopyIsFound) {
   const auto checkpoint = engine_->TakeCheckpoint().value();
   testing::SaveCheckpoint(*checkpoint, copy_);
