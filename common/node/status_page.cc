@@ -150,6 +150,11 @@ void StatusPage::ReadLoop(int index, ui::Sample& sample, bool with_proxies) {
     own.unapplied_entries = commit - std::min(commit, own.state->applied);
     own.parent = facts.parent;
     if (kept_) own.SetKeptStores(kept_());
+    if (archive_) {
+      const ui::ArchiveFigures archive = archive_();
+      own.archive_state = static_cast<std::uint64_t>(archive.state);
+      own.archive_age_us = static_cast<std::uint64_t>(archive.age);
+    }
     for (const auto& [member, type] : facts.alarms) {
       if (member == self_) own.own_alarms |= api::BitOf(type);
     }

@@ -34,8 +34,9 @@ class StatusPage {
 
   // At a voter, before Start. `syncs` outlives this.
   void SetLogSyncs(const metrics::Histogram& syncs) { syncs_ = &syncs; }
-  // At a learner, before Start. The first I/O loop calls `paths`.
+  // At a learner, before Start. The first I/O loop calls `paths` and `figures`.
   void SetKeptStores(std::function<std::vector<std::string>()> paths) { kept_ = std::move(paths); }
+  void SetArchive(std::function<ui::ArchiveFigures()> figures) { archive_ = std::move(figures); }
   // Before the loops run: begins to measure and export the load, at a voter also the cluster's.
   void Start(rpc::HttpHandler http, NodeRole role);
   // The server of the metrics port, on the core loop. Called once, or never.
@@ -65,6 +66,7 @@ class StatusPage {
   std::array<std::uint64_t, ui::kWriteStageCount> worker_us_{};  // on the first I/O loop
   const metrics::Histogram* syncs_ = nullptr;
   std::function<std::vector<std::string>()> kept_;
+  std::function<ui::ArchiveFigures()> archive_;
   std::optional<ui::CapacityMetrics> capacity_;
   std::optional<ui::StopNotice> stop_notice_;
   std::unique_ptr<ui::PageServer> page_;

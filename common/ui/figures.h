@@ -31,6 +31,13 @@ constexpr std::size_t kKeptPathsMax = 4;
 constexpr std::array<std::string_view, 5> kRequestKinds = {"linearizable", "bounded",
                                                            "serializable", "write", "leased"};
 
+// These are values on the wire.
+enum class ArchiveState : std::uint8_t { kNone, kCurrent, kBehind, kInGap };
+struct ArchiveFigures {
+  ArchiveState state = ArchiveState::kNone;
+  Micros age = 0;  // of the last moment that can be restored
+};
+
 struct Figures {
   NodeId id;
   std::string version;
@@ -80,6 +87,8 @@ struct Figures {
 
   std::uint64_t kept_stores = 0;        // at a learner
   std::vector<std::string> kept_paths;  // of the oldest of them
+  std::uint64_t archive_state = 0;      // at a learner: an ArchiveState
+  std::uint64_t archive_age_us = 0;
 
   std::vector<ClusterEvent> events;  // that a voter has seen, oldest first
 
@@ -101,7 +110,7 @@ struct FigureField {
   std::string_view name;
   std::uint64_t Figures::*member;
 };
-constexpr std::array<FigureField, 33> kFigureFields = {{
+constexpr std::array<FigureField, 35> kFigureFields = {{
     {16, "started_us", &Figures::started_us},
     {17, "clock_us", &Figures::clock_us},
     {18, "own_alarms", &Figures::own_alarms},
@@ -135,6 +144,8 @@ constexpr std::array<FigureField, 33> kFigureFields = {{
     {44, "unapplied_entries", &Figures::unapplied_entries},
     {45, "handshakes_waiting", &Figures::handshakes_waiting},
     {46, "logins_waiting", &Figures::logins_waiting},
+    {50, "archive_age_us", &Figures::archive_age_us},
+    {51, "archive_state", &Figures::archive_state},
 }};
 
 // The payload of frame kFigures: the sender's figures, and those of the proxies it was asked for.

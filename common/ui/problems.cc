@@ -85,6 +85,10 @@ class ProblemFinder {
       Add({"warning", fmt::format("{} {}", Counted(names.size(), "node"), status), Listed(names),
            status == "not ready" ? Joins() : ""});
     }
+    FindArchives(ArchiveState::kInGap, "Archive has a gap",
+                 "New writes cannot be restored from it until its next base.");
+    FindArchives(ArchiveState::kBehind, "Archive is behind",
+                 "Later writes cannot be restored from it.");
     FindKeptStores();
     FindUnmeasured();
     if (omitted > 0)
@@ -232,6 +236,22 @@ class ProblemFinder {
                      FormatMiB(node->figures->*limit))});
   }
 
+  void FindArchives(ArchiveState state, const char* title, const char* effect) {
+    std::vector<std::string> learners;
+    for (const NodeView& node : nodes_) {
+      if (node.figures == nullptr) continue;
+      if (node.figures->archive_state != static_cast<std::uint64_t>(state)) continue;
+      const std::uint64_t age_s = node.figures->archive_age_us / kSecond;
+      learners.push_back(state == ArchiveState::kBehind
+                             ? fmt::format("{} ({} s old)", node.name, age_s)
+                             : node.name);
+    }
+    if (learners.empty()) return;
+    std::ranges::sort(learners);
+    Add({"warning", title, fmt::format("{}. {}", Listed(learners), effect),
+         "The learner's log has the cause."});
+  }
+
   void FindKeptStores() {
     std::size_t count = 0;
     std::vector<std::string> holders;
@@ -245,7 +265,8 @@ class ProblemFinder {
     }
     if (holders.empty()) return;
     Add({"warning", Counted(count, "kept store"),
-         Listed(holders) + ". Back up or delete this data of an earlier cluster."});
+         Listed(holders) +
+             ". Back up or delete this data of an earlier cluster or a corrupt store."});
   }
 
   void FindUnmeasured() {

@@ -59,6 +59,16 @@ TEST_F(ProblemsTest, AnOldTermsLeaderDoesNotCountButAnUnaskedVoterMayKnowOne) {
   EXPECT_FALSE(QuorumOf(views()).spare);
 }
 
+TEST_F(ProblemsTest, AnArchiveThatCannotRestoreTheLastWritesIsNamed) {
+  Node("l1").archive_state = static_cast<std::uint64_t>(ArchiveState::kCurrent);
+  EXPECT_THAT(Lines(), IsEmpty());
+  Node("l1").archive_state = static_cast<std::uint64_t>(ArchiveState::kInGap);
+  Node("l2").archive_state = static_cast<std::uint64_t>(ArchiveState::kBehind);
+  Node("l2").archive_age_us = 90 * kSecond;
+  EXPECT_THAT(Lines(), ElementsAre(StartsWith("Archive has a gap: l1."),
+                                   StartsWith("Archive is behind: l2 (90 s old).")));
+}
+
 TEST_F(ProblemsTest, KeptStoresAreListedWithTheirPaths) {
   Node("l1").SetKeptStores({"a", "b", "c", "d", "e"});
   Node("l2").SetKeptStores({"f"});
