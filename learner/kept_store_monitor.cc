@@ -25,9 +25,10 @@ KeptStoreMonitor::KeptStoreMonitor(const KeptStores& stores, node::StoreTier& ti
       may_delete_(may_delete),
       release_space_(std::move(release_space)),
       published_{stores.List(), ""} {
-  tier.metrics().AddGauge("coppice_kept_stores",
-                          "Stores of earlier clusters in this learner's data directory", {},
-                          [this] { return static_cast<double>(published().paths.size()); });
+  tier.metrics().AddGauge(
+      "coppice_kept_stores",
+      "Corrupt stores, and those of earlier clusters, in this learner's data directory", {},
+      [this] { return static_cast<double>(published().paths.size()); });
   tier.status_page().SetKeptStores([this] { return published().paths; });
   tier.SetReadinessCheck([this] { return published().shortage; });
 }
@@ -41,7 +42,7 @@ bool KeptStoreMonitor::HasKeys() const {
   return store.KeyCount() > 0 || store.HistoryBytes() > 0;
 }
 
-bool KeptStoreMonitor::RequestSwitch() {
+bool KeptStoreMonitor::RequestSwitch(std::string_view refusal) {
   if (deleting_) return false;  // the free space is not known yet
   const SwitchInput input{.has_keys = HasKeys(),
                           .store_bytes = tier_.core().store().DiskBytes(),
@@ -52,14 +53,12 @@ bool KeptStoreMonitor::RequestSwitch() {
   if (input.has_keys && plan != SwitchPlan::kKeep && release_space_()) return false;
   gives_up_store_ = plan == SwitchPlan::kDiscard && input.has_keys;
   if (gives_up_store_) {
-    COPPICE_LOG(kWarn, "--delete-kept-stores-when-full: deleting the old cluster's store");
+    COPPICE_LOG(kWarn, "--delete-kept-stores-when-full: deleting the current store");
   }
   if (plan == SwitchPlan::kKeep || plan == SwitchPlan::kDiscard) return true;
   if (plan == SwitchPlan::kDeleteOldest) DeleteOldest();
   switch_wanted_until_ = loop_.now() + kSwitchWantedFor;
-  SetShortage(
-      fmt::format("cannot follow the new cluster and keep the old one's data without {} free",
-                  FormatMiB(input.needed_bytes())));
+  SetShortage(fmt::format("{} without {} free", refusal, FormatMiB(input.needed_bytes())));
   Schedule();
   return false;
 }

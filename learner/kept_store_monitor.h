@@ -5,6 +5,7 @@
 #include <memory>
 #include <mutex>
 #include <string>
+#include <string_view>
 #include <vector>
 
 #include "common/node/store_tier.h"
@@ -27,9 +28,9 @@ class KeptStoreMonitor {
   KeptStoreMonitor& operator=(const KeptStoreMonitor&) = delete;
 
   void Start() { Schedule(); }
-  // Whether the learner can switch to another cluster now. If not, it is unready while the calls
-  // are repeated.
-  bool RequestSwitch();
+  // Whether the learner can switch to a new store now. If not, it is unready while the calls are
+  // repeated, for a reason that begins with `refusal`.
+  bool RequestSwitch(std::string_view refusal);
   // After RequestSwitch has returned true and the loops have stopped: whether to keep the store.
   bool KeepsStore() const { return !gives_up_store_ && HasKeys(); }
 

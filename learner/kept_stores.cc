@@ -27,7 +27,7 @@ StatusOr<bool> ContainsStore(io::Disk& disk, const std::string& directory) {
 
 }  // namespace
 
-Status KeptStores::Keep(const Identity& identity) const {
+Status KeptStores::Keep(const Identity& identity, std::string_view what) const {
   io::Disk& disk = *storage_.disk;
   COPPICE_ASSIGN_OR_RETURN(const auto place, process::StorePlace::Load(disk, data_dir_));
   const std::string store = place.path();
@@ -39,7 +39,7 @@ Status KeptStores::Keep(const Identity& identity) const {
   }
   COPPICE_RETURN_IF_ERROR(SaveIdentity(disk, staging_, identity));
   COPPICE_RETURN_IF_ERROR(disk.Rename(store, staging_ + store.substr(data_dir_.size())));
-  return Publish();
+  return Publish(what);
 }
 
 Status KeptStores::CopyToStaging(const std::string& name) const {
@@ -55,7 +55,7 @@ Status KeptStores::CopyToStaging(const std::string& name) const {
   return io::ReplaceFile(disk, staging_ + name, bytes);
 }
 
-Status KeptStores::Publish() const {
+Status KeptStores::Publish(std::string_view what) const {
   io::Disk& disk = *storage_.disk;
   COPPICE_RETURN_IF_ERROR(disk.SyncDirectory(staging_));
   COPPICE_RETURN_IF_ERROR(disk.SyncDirectory(data_dir_));
@@ -67,8 +67,7 @@ Status KeptStores::Publish() const {
   COPPICE_ASSIGN_OR_RETURN(const auto numbers, Numbers());
   const std::string path = fmt::format("{}/{}", root_, numbers.empty() ? 1 : numbers.back() + 1);
   COPPICE_RETURN_IF_ERROR(disk.Rename(staging_, path));
-  COPPICE_LOG(kWarn, "the old cluster's data is kept in {}; delete it when you no longer need it",
-              path);
+  COPPICE_LOG(kWarn, "{} {}; delete it when you no longer need it", what, path);
   return disk.SyncDirectory(root_);
 }
 
@@ -80,7 +79,7 @@ Status KeptStores::Discard() const {
 
 StatusOr<bool> KeptStores::Recover() const {
   COPPICE_ASSIGN_OR_RETURN(const bool interrupted, ContainsStore(*storage_.disk, staging_));
-  if (interrupted) COPPICE_RETURN_IF_ERROR(Publish());
+  if (interrupted) COPPICE_RETURN_IF_ERROR(Publish(kOldCluster));
   return interrupted;
 }
 

@@ -15,6 +15,11 @@
 #include "learner/upstream_contact.h"
 
 namespace coppice::learner {
+namespace {
+
+constexpr Micros kLeaderHeardWithin = 10 * kSecond;
+
+}  // namespace
 
 Learner::Learner(const LearnerOptions& options, process::Host& host, process::Storage storage)
     : options_(options),
@@ -39,7 +44,7 @@ Status Learner::Init() {
   boot_time_ = host.clock().UnixMicros();
   COPPICE_RETURN_IF_ERROR(process::CheckLearnerDirectory(*storage_.disk, options_.data_dir));
   COPPICE_RETURN_IF_ERROR(FindIdentity());
-  COPPICE_ASSIGN_OR_RETURN(auto store, OpenStore());
+  COPPICE_ASSIGN_OR_RETURN(auto store, OpenSoundStore());
   Wire(std::move(store));
   if (archiver_ != nullptr) COPPICE_RETURN_IF_ERROR(archiver_->Recover());
   return tier_->ListenForPeers();
@@ -96,6 +101,29 @@ StatusOr<std::unique_ptr<mvcc::Store>> Learner::OpenStore() {
   return store;
 }
 
+// Other learners refuse to start, and leave the decision to the operator.
+StatusOr<std::unique_ptr<mvcc::Store>> Learner::OpenSoundStore() {
+  auto store = OpenStore();
+  if (!options_.archive.open_target || store.status().code() != StatusCode::kDataLoss) return store;
+  COPPICE_LOG(kError, "this learner's store is corrupt, so it will fetch a new one: {}",
+              MessageOf(store.status()));
+  COPPICE_RETURN_IF_ERROR(kept_stores_.Keep(identity_, KeptStores::kCorrupt));
+  mark_->Forget();
+  floor_->BeforeOpen(/*first_start=*/false);
+  return OpenStore();
+}
+
+// Without a leader there may be no new store to fetch, and most of this one can still be read.
+void Learner::OnCorruptStore() {
+  const Time fresh_as_of = tier_->core().gate().fresh_as_of();
+  if (stopping_ || replaced() || drops_store_ || fresh_as_of == 0 ||
+      runtime_.core().now() - fresh_as_of > kLeaderHeardWithin) {
+    return;
+  }
+  drops_store_ = kept_monitor_->RequestSwitch("cannot fetch a new store and keep the corrupt one");
+  if (drops_store_) tier_->Shutdown();
+}
+
 void Learner::Wire(std::unique_ptr<mvcc::Store> store) {
   node::StoreTier::Options options;
   options.flags = options_.flags;
@@ -113,7 +141,8 @@ void Learner::Wire(std::unique_ptr<mvcc::Store> store) {
   if (options_.archive.open_target) {
     const SegmentSpool spool(*storage_.disk, options_.data_dir,
                              options_.archive.location.ToString());
-    archiver_ = std::make_unique<Archiver>(options_.archive, options_.flags.name, *tier_, spool);
+    archiver_ = std::make_unique<Archiver>(options_.archive, options_.flags.name, *tier_, spool,
+                                           [this] { OnCorruptStore(); });
   }
   kept_monitor_ = std::make_unique<KeptStoreMonitor>(
       kept_stores_, *tier_, options_.delete_kept_stores_when_full,
@@ -220,7 +249,7 @@ Status Learner::Finish() {
   tail_->Stop();
   const Status closed = tier_->Close();
   if (archiver_ != nullptr) archiver_->Finish();
-  if (!replaced()) return closed;
+  if (!replaced() && !drops_store_) return closed;
   const bool keep = kept_monitor_->KeepsStore();
   if (keep && !closed.ok()) {
     COPPICE_LOG(kError, "the kept store lacks the writes since its last flush: {}",
@@ -263,7 +292,10 @@ std::vector<links::Lookout::Place> Learner::Places() const {
 }
 
 bool Learner::OnReplaced(const links::Replacement& replacement) {
-  if (stopping_ || !kept_monitor_->RequestSwitch()) return false;
+  if (stopping_ ||
+      !kept_monitor_->RequestSwitch("cannot follow the new cluster and keep the old one's data")) {
+    return false;
+  }
   const std::uint64_t cluster_id = replacement.cluster_id;
   if (cluster_id == identity_.cluster_id) {
     COPPICE_LOG(kWarn,
@@ -285,7 +317,10 @@ bool Learner::OnReplaced(const links::Replacement& replacement) {
 // crash between the two has no state and the old id, and comes here again.
 Status Learner::LetGoOfState(bool keep) {
   io::Disk& disk = *storage_.disk;
-  const Status moved = keep ? kept_stores_.Keep(identity_) : kept_stores_.Discard();
+  const std::string_view what = replaced() ? KeptStores::kOldCluster : KeptStores::kCorrupt;
+  const Status moved = keep ? kept_stores_.Keep(identity_, what) : kept_stores_.Discard();
+  if (!replaced())
+    return moved.ok() ? moved : Annotate(moved, "cannot set the corrupt store aside");
   if (!moved.ok()) return Annotate(moved, "cannot set the old cluster's store aside");
   COPPICE_RETURN_IF_ERROR(SaveAffiliation(disk, options_.data_dir, *replaced_by_));
   identity_.cluster_id = replaced_by_->cluster_id;

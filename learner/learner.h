@@ -44,6 +44,7 @@ struct LearnerOptions {
 // Where another cluster has taken the place of its own (Lookout), nothing of what it has is true
 // any more: it ends its clients' watches, stops, and sets its store aside. Another Learner is to be
 // made in the same process, which begins as an empty one of the new cluster, with the same id.
+// An archiving learner does the same, but stays with its cluster, if its store is corrupt.
 // Thread: built on main's, then the core loop's.
 class Learner final : private links::Lookout::Owner {
  public:
@@ -58,6 +59,8 @@ class Learner final : private links::Lookout::Owner {
   Status ListenForClients() { return tier_->ListenForClients(); }
   Status Run();  // until a signal, or until the cluster was replaced
   bool replaced() const { return replaced_by_.has_value(); }
+  // After Run: whether another Learner is to be made.
+  bool reopens() const { return replaced() || (drops_store_ ? !stopping_ : tier_->reopens()); }
   links::Replacement replacement() const { return replaced_by_.value_or(links::Replacement()); }
   // What Run is made of, for an owner that turns the loops itself: begins the work on the core
   // loop; on that loop, ends it in order until every loop is stopped; and then saves what is
@@ -75,6 +78,8 @@ class Learner final : private links::Lookout::Owner {
   Status Init();
   Status FindIdentity();
   StatusOr<std::unique_ptr<mvcc::Store>> OpenStore();
+  StatusOr<std::unique_ptr<mvcc::Store>> OpenSoundStore();
+  void OnCorruptStore();
   void Wire(std::unique_ptr<mvcc::Store> store);
   void FollowSrvRecords();
   LogTail::Options TailOptions() const;
@@ -108,6 +113,7 @@ class Learner final : private links::Lookout::Owner {
   const KeptStores kept_stores_{storage_, options_.data_dir};
   std::unique_ptr<KeptStoreMonitor> kept_monitor_;
   bool stopping_ = false;
+  bool drops_store_ = false;  // because it is corrupt
   std::optional<links::Replacement> replaced_by_;
 };
 

@@ -44,6 +44,16 @@ bool WaitForMoreMemory(const process::CommonFlags& flags, std::uint64_t too_low,
   return process::RunBeforeStart(loop, "stopped", await_raise).ok();
 }
 
+void ConnectArchive(io::Disk& disk, learner::ArchiveOptions& options) {
+  const archive::Location& location = options.location;
+  if (location.empty()) return;
+  options.open_target = [&location, &disk] { return archive::OpenTarget(location, disk); };
+  if (location.directory.empty()) return;
+  options.has_file = [root = location.directory, &disk](const archive::Name& name) {
+    return disk.Open(root + "/" + name.ToString(), io::Disk::Mode::kMustExist).ok();
+  };
+}
+
 }  // namespace
 }  // namespace coppice
 
@@ -77,9 +87,7 @@ int main(int argc, char** argv) {
   process::PlanArenas(host.ThreadsFor(options.flags.threads));
   const process::UpstreamCheck upstream_check(options.flags, NodeRole::kLearner, options.upstream);
   static io::PosixDisk disk;  // an upload that hangs may outlive main
-  if (const archive::Location& location = options.archive.location; !location.empty()) {
-    options.archive.open_target = [&location] { return archive::OpenTarget(location, disk); };
-  }
+  ConnectArchive(disk, options.archive);
   const auto store = mvcc::ServerOptions(options.store_compression, options.flags.memory);
   const process::Storage storage{
       &disk, [store](const std::string& path) { return mvcc::OpenRocksDb(path, store); },
@@ -105,7 +113,7 @@ int main(int argc, char** argv) {
       COPPICE_LOG(kError, "stopped with an error: {}", MessageOf(status));
       return 1;
     }
-    again = (*learner)->replaced() || (*learner)->tier().reopens();
+    again = (*learner)->reopens();
     for (const auto& [name, port] : (*learner)->replacement().addresses) {
       options.upstream.push_back({name, port, options.upstream.front().tls});
     }

@@ -276,7 +276,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: The archive of {{ $labels.instance }} is more than five minutes old.
-          description: Read its log, and check the target, its credentials, and whether the learner is stale.
+          description: Read its log, and check that it can write to the target and list it, and whether the learner is stale.
       # A gap that is found at the start precedes the first scrape, so the counter never appears to rise.
       - alert: CoppiceArchiveGap
         expr: |
@@ -285,7 +285,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: The archive of {{ $labels.instance }} has a new gap, whose times cannot be restored from it.
-          description: coppicectl archive status lists the gaps. Check the target, or raise --archive-spool-bytes.
+          description: coppicectl archive status lists the gaps. The learner's log has the cause, such as lost objects or a full spool.
 
   # kube-state-metrics exports the series of the Helm chart's job, and node_exporter those of the packages' timer.
   - name: coppice-backups

@@ -637,7 +637,7 @@ tests:
           - exp_labels: {job: coppice, instance: a, severity: warning}
             exp_annotations:
               summary: The archive of a is more than five minutes old.
-              description: Read its log, and check the target, its credentials, and whether the learner is stale.
+              description: Read its log, and check that it can write to the target and list it, and whether the learner is stale.
 
   - name: a new gap, also before the first scrape, but not an old gap or a clean restart
     interval: 1m
@@ -656,11 +656,11 @@ tests:
           - exp_labels: {job: coppice, instance: a, severity: warning}
             exp_annotations:
               summary: The archive of a has a new gap, whose times cannot be restored from it.
-              description: coppicectl archive status lists the gaps. Check the target, or raise --archive-spool-bytes.
+              description: coppicectl archive status lists the gaps. The learner's log has the cause, such as lost objects or a full spool.
           - exp_labels: {job: coppice, instance: b, severity: warning}
             exp_annotations:
               summary: The archive of b has a new gap, whose times cannot be restored from it.
-              description: coppicectl archive status lists the gaps. Check the target, or raise --archive-spool-bytes.
+              description: coppicectl archive status lists the gaps. The learner's log has the cause, such as lost objects or a full spool.
       - {alertname: CoppiceArchiveGap, eval_time: 135m}
 
   - name: a backup timer that stopped, but not one that works

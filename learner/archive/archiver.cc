@@ -6,6 +6,7 @@
 
 #include "common/archive/retention.h"
 #include "common/base/log.h"
+#include "common/node/status_page.h"
 
 namespace coppice::learner {
 namespace {
@@ -14,27 +15,38 @@ constexpr std::uint64_t kUnspooledBytesMax = 8 * Recorder::kSegmentBytes;
 // A spool of this size is no backlog, and deleting it would not help a full disk.
 constexpr std::uint64_t kSmallSpoolBytes = 4 * Recorder::kSegmentBytes;
 constexpr std::size_t kPruneDeletesMax = 2000;  // before a base may begin
+constexpr Micros kPruneLogInterval = 60 * kSecond;
+// Bounds of the time for which a segment grows in memory while the one before it is uploaded.
+constexpr Micros kGrowthMin = 5 * kSecond;
+constexpr Micros kGrowthMax = 60 * kSecond;
+constexpr Micros kBehindAfter = 60 * kSecond;  // beyond the interval
+constexpr const char* kEmptySpool = "the learner began with an empty spool";
 
 }  // namespace
 
 Archiver::Archiver(const ArchiveOptions& options, std::string name, node::StoreTier& tier,
-                   SegmentSpool spool)
+                   SegmentSpool spool, std::function<void()> on_corrupt_store)
     : options_(options),
       name_(std::move(name)),
       tier_(tier),
-      errors_(tier.metrics().AddCounter("coppice_archive_errors_total",
-                                        "Failed attempts to write to the archive, or to prune it")),
+      on_corrupt_store_(std::move(on_corrupt_store)),
+      errors_(tier.metrics().AddCounter(
+          "coppice_archive_errors_total",
+          "Failed attempts to write to the archive, or to list or prune it")),
       gaps_(tier.metrics().AddCounter("coppice_archive_gaps_total",
                                       "Times that the archived log was interrupted")),
       bases_(
           tier.metrics().AddCounter("coppice_archive_bases_total", "Bases written to the archive")),
-      restorable_as_of_(tier.runtime().host().clock().Now()),
       shipper_(tier.runtime(), log_uploader_, std::move(spool),
                {options.spool_bytes, kUnspooledBytesMax},
-               {[this](Micros base_time) { Resumed(base_time); }, [this] { Publish(); },
+               {[this](const auto& found) { Resumed(found); },
+                [this](const archive::Name& segment) { Shipped(segment); },
                 [this](const std::string& why) { EndChain(why); }}),
       base_writer_(tier.runtime(), tier.core().store(), base_uploader_, options.part_bytes,
-                   {[this] { return Now().own; }, [this](const auto& base) { BaseEnded(base); }}) {
+                   {[this] { return Now().own; }, [this](const auto& base) { BaseEnded(base); }}),
+      auditor_(tier.runtime(), target_, errors_, options,
+               {[this] { RecordGap(kEmptySpool); }, [this] { Publish(); },
+                [this](const std::string& why) { ObjectsLost(why); }}) {
   AddGauges();
 }
 
@@ -44,12 +56,19 @@ Archiver::~Archiver() {
 }
 
 void Archiver::AddGauges() {
-  const Clock& clock = tier_.runtime().host().clock();
-  tier_.metrics().AddGauge(
-      "coppice_archive_age_seconds", "Age of the newest state that the archive can restore", {},
-      [this, &clock] { return static_cast<double>(clock.Now() - restorable_as_of_) / kSecond; });
+  tier_.status_page().SetArchive([this] { return Figures(); });
+  tier_.metrics().AddGauge("coppice_archive_age_seconds",
+                           "Age of the newest state that the archive can restore", {},
+                           [this] { return static_cast<double>(Figures().age) / kSecond; });
   tier_.metrics().AddGauge("coppice_archive_spool_bytes", "Log that waits for its upload", {},
                            [this] { return static_cast<double>(spool_bytes_); });
+}
+
+ui::ArchiveFigures Archiver::Figures() const {
+  const Micros age = std::max<Micros>(tier_.runtime().host().clock().Now() - restorable_as_of_, 0);
+  if (in_gap_) return {ui::ArchiveState::kInGap, age};
+  const bool behind = age > options_.interval + kBehindAfter;
+  return {behind ? ui::ArchiveState::kBehind : ui::ArchiveState::kCurrent, age};
 }
 
 Status Archiver::Recover() {
@@ -57,24 +76,32 @@ Status Archiver::Recover() {
   if (!last) return OkStatus();
   recorder_.emplace(*last);
   schedule_.Logged(last->log_cost);
+  auditor_.ChainBegan(last->name.chain);
   unchecked_ = true;
   return OkStatus();
 }
 
 void Archiver::Start() {
   COPPICE_LOG(kInfo, "archiving to {}", options_.location.ToString());
-  if (unchecked_) shipper_.Resume();
+  unchecked_ ? shipper_.Resume() : auditor_.Survey(name_);
   if (unchecked_ && !recorder_->chain().starts_with(archive::LearnerFolder(name_) + "/")) {
     EndChain("the learner was renamed");
   }
   Tick();
 }
 
-void Archiver::Resumed(Micros base_time) {
-  if (!std::exchange(unchecked_, false) || base_time == 0) return;
+void Archiver::Resumed(const Shipper::Resumption& found) {
+  if (!std::exchange(unchecked_, false) || !found.base) return;
+  if (!found.log_whole) return ObjectsLost("the target lost a part of the log");
   const Recorder::Moment moment = Now();
-  schedule_.HasBase(moment.now - std::max<Micros>(moment.wall - base_time, 0));
-  prunes_ = true;
+  schedule_.HasBase(moment.now - std::max<Micros>(moment.wall - found.base->through, 0));
+  auditor_.Based(*found.base);
+}
+
+void Archiver::Shipped(const archive::Name& segment) {
+  auditor_.Shipped(segment);
+  Publish();
+  SealIfDue();
 }
 
 Recorder::Moment Archiver::Now() const {
@@ -99,22 +126,26 @@ void Archiver::Tick() {
   if (recorder_ && recorder_->resuming()) EndForeignChain();
   if (recorder_ && tier_.core().applied() > recorder_->last()) EndSkippedChain();
   if (!recorder_ && MayBeginChain()) BeginChain();
-  if (now >= next_seal_) {
-    next_seal_ = now + options_.interval;
-    Seal();
-  }
+  SealIfDue();
   CheckDisk();
+  auditor_.Tick();
+  if (store_corrupt_) on_corrupt_store_();
   if (!base_writer_.busy() && !base_uploader_.busy()) BeginBaseOrPrune();
   Publish();
-  timer_ = loop_.RunAt(std::min(next_seal_, now + kSecond), [this] { Tick(); });
+  const Time next = next_seal_ > now ? next_seal_ : now + options_.interval;
+  timer_ = loop_.RunAt(std::min(next, now + kSecond), [this] { Tick(); });
 }
 
 void Archiver::Publish() {
   spool_bytes_ = shipper_.bytes();
-  if (!schedule_.has_base()) return;
+  const Time found_at = auditor_.found_at();
+  if (found_at == kNever) return;
+  if (recorder_) in_gap_ = false;
   const bool complete = recorder_ && recorder_->empty() && shipper_.idle();
   const Time as_of = complete ? tier_.core().gate().fresh_as_of() : shipper_.shipped_as_of();
-  restorable_as_of_ = std::max<Time>(restorable_as_of_, as_of);
+  const Time newest = std::max<Time>(restorable_as_of_, as_of);
+  const bool trusted = loop_.now() - found_at < Audit::kTrustedFor;
+  restorable_as_of_ = trusted ? newest : std::min(newest, found_at);
 }
 
 // --- Chains.
@@ -133,7 +164,8 @@ void Archiver::BeginChain() {
   Revision revision = 0;
   store.Visit([&revision](const mvcc::ReadView& view) { revision = view.revision; });
   recorder_.emplace(archive::ChainName(name_, tier_.runtime().host().RandomId()), Now(), revision);
-  schedule_.ChainBegan();
+  schedule_.NeedsBase();
+  auditor_.ChainBegan(recorder_->chain());
 }
 
 void Archiver::EndForeignChain() {
@@ -149,11 +181,26 @@ void Archiver::EndSkippedChain() {
 
 void Archiver::EndChain(const std::string& why) {
   if (!recorder_) return;
-  COPPICE_LOG(kWarn, "the archive has a gap until its next base: {}", why);
   recorder_.reset();
   unchecked_ = false;
   gap_ = why;
+  RecordGap(why);
+}
+
+void Archiver::RecordGap(const std::string& why) {
+  COPPICE_LOG(kWarn, "the archive has a gap until its next base: {}", why);
   gaps_.Add();
+  in_gap_ = true;
+}
+
+// The chain goes on, because an earlier base may still make its log restorable. A base that is
+// being written may be older than a lost segment.
+void Archiver::ObjectsLost(const std::string& why) {
+  gap_ = why;
+  RecordGap(why);
+  restorable_as_of_ = started_;
+  base_writer_.Abandon(MakeStatus(StatusCode::kAborted, why));
+  schedule_.NeedsBase();
 }
 
 std::optional<Segment> Archiver::EndSegment() {
@@ -162,9 +209,20 @@ std::optional<Segment> Archiver::EndSegment() {
   return segment;
 }
 
+// A segment grows until the one before it is uploaded, so that slow uploads build no backlog.
+// During an outage it still goes to the spool, where it survives a crash.
+void Archiver::SealIfDue() {
+  const Time now = loop_.now();
+  const Micros growth = std::clamp(2 * shipper_.upload_time(), kGrowthMin, kGrowthMax);
+  if (now < next_seal_ || (!shipper_.idle() && now < sealed_at_ + growth)) return;
+  next_seal_ = now + options_.interval;
+  Seal();
+}
+
 void Archiver::Seal() {
   std::optional<Segment> segment = EndSegment();
   if (!segment) return;
+  sealed_at_ = loop_.now();
   const Status added = shipper_.Add(*std::move(segment));
   if (!added.ok()) EndChain(std::string(MessageOf(added)));
 }
@@ -182,7 +240,11 @@ void Archiver::Finish() {
       out.events.size() <= entries.size()) {
     recorder_->Add(entries, out);
   }
-  shipper_.Finish(recorder_ && !recorder_->empty() ? EndSegment() : std::nullopt);
+  const Status uploaded = shipper_.Finish(
+      recorder_ && !recorder_->empty() ? EndSegment() : std::nullopt, options_.stop_wait);
+  if (uploaded.ok()) return;
+  COPPICE_LOG(kWarn, "the archive lacks the last writes until this learner runs again: {}",
+              MessageOf(uploaded));
 }
 
 // --- Disk space.
@@ -211,14 +273,15 @@ bool Archiver::ReleaseDiskSpace() {
 // --- Bases and retention.
 
 void Archiver::BeginBaseOrPrune() {
+  if (store_corrupt_) return;
   const Time now = loop_.now();
   // A resumed chain may already have a base, and the store may still be behind it.
   const bool recording = recorder_ && !unchecked_ && tier_.core().applied() == recorder_->last();
   if (recording && schedule_.IsDue(now, tier_.core().store().HistoryBytes())) {
     schedule_.Began(now);
-    const std::string cause = gap_.empty() ? "the learner began with an empty spool" : gap_;
+    const std::string cause = gap_.empty() ? kEmptySpool : gap_;
     base_writer_.Begin(recorder_->chain(), schedule_.has_base() ? "" : cause);
-  } else if (std::exchange(prunes_, false) && options_.retention != 0) {
+  } else if (recorder_ && now >= next_prune_ && auditor_.found_at() != kNever) {
     Prune();
   }
 }
@@ -227,26 +290,42 @@ void Archiver::BaseEnded(const StatusOr<archive::Name>& base) {
   schedule_.Ended(loop_.now(), base.ok());
   if (!base.ok()) {
     errors_.Add();
-    COPPICE_LOG(kWarn, "cannot write a base to the archive: {}", MessageOf(base.status()));
+    store_corrupt_ = archive::IsDamage(base.status());
+    if (store_corrupt_) {
+      COPPICE_LOG(kError, "this learner's store is corrupt, so it will fetch a new one: {}",
+                  MessageOf(base.status()));
+    } else {
+      COPPICE_LOG(kWarn, "cannot write a base to the archive: {}", MessageOf(base.status()));
+    }
     return;
   }
   COPPICE_LOG(kInfo, "archived a base at revision {}", base->revision);
   bases_.Add();
-  prunes_ = true;
+  shipper_.NoteBase(*base);
+  auditor_.Based(*base);
+  if (options_.retention != 0) next_prune_ = loop_.now();
 }
 
 void Archiver::Prune() {
-  const archive::Retention retention{Now().wall - options_.retention,
+  next_prune_ = kNever;
+  const Micros wall = Now().wall;
+  const Micros stamped = base_writer_.stamped();
+  const archive::Retention retention{stamped == 0 ? wall : std::min(wall, stamped),
+                                     options_.retention,
                                      static_cast<std::size_t>(options_.bases_min)};
-  const auto more = std::make_shared<bool>();
-  const auto prune = [name = name_, retention, more](archive::Target& target) -> Status {
-    COPPICE_ASSIGN_OR_RETURN(*more, archive::Prune(target, name, retention, kPruneDeletesMax));
-    return OkStatus();
+  const auto pruned = std::make_shared<archive::Pruned>();
+  const auto prune = [chain = recorder_->chain(), retention, pruned](archive::Target& target) {
+    *pruned = archive::Prune(target, chain, retention, kPruneDeletesMax);
+    return pruned->error;
   };
-  base_uploader_.RunOnce(prune, [this, more](const Status& status) {
-    prunes_ = *more;
+  base_uploader_.RunOnce(prune, [this, pruned](const Status& status) {
+    if (pruned->deleted > 0 || status.ok()) prune_backoff_.Reset();
+    if (pruned->deleted == kPruneDeletesMax) next_prune_ = loop_.now();
     if (status.ok()) return;
-    COPPICE_LOG(kWarn, "cannot prune the archive until its next base: {}", MessageOf(status));
+    next_prune_ = loop_.now() + prune_backoff_.Next();
+    if (loop_.now() < next_prune_log_) return;
+    next_prune_log_ = loop_.now() + kPruneLogInterval;
+    COPPICE_LOG(kWarn, "cannot prune the archive, and will retry: {}", MessageOf(status));
   });
 }
 

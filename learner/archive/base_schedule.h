@@ -20,7 +20,8 @@ class BaseSchedule {
 
   explicit BaseSchedule(Micros interval) : interval_(interval) {}
 
-  void ChainBegan() { based_at_.reset(); }
+  // The chain is new, or the target has lost objects of it.
+  void NeedsBase() { based_at_.reset(); }
   // The chain's newest base was taken at that time.
   void HasBase(Time taken) { based_at_ = taken; }
   bool has_base() const { return based_at_.has_value(); }
@@ -39,7 +40,7 @@ class BaseSchedule {
     log_bytes_ = 0;
     if (now - paused_until_ > 6 * kPauseMax) backoff_.Reset();
   }
-  // The pause doubles while attempts fail, or chains keep ending.
+  // The pause doubles while attempts fail, or gaps keep occurring.
   void Ended(Time now, bool written) {
     const bool routine = written && has_base();
     if (written) based_at_ = began_;

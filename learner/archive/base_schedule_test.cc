@@ -24,7 +24,7 @@ TEST(BaseSchedule, BacksOffWhileChainsKeepEnding) {
   BaseSchedule schedule(kScheduleHour);
   Time now = 0;
   const auto pause_after_new_chain = [&] {
-    schedule.ChainBegan();
+    schedule.NeedsBase();
     schedule.Began(now);
     schedule.Ended(now, /*written=*/true);
     const Time ended = now;

@@ -31,6 +31,7 @@ struct BaseWriter::Work {
     const mvcc::AppliedMark mark = checkpoint->mark();
     COPPICE_ASSIGN_OR_RETURN(auto stamps, mvcc::StampReader::Open(*engine));
     COPPICE_ASSIGN_OR_RETURN(const mvcc::Stamp last, stamps.From(mark.revision));
+    stamped = stamps.newest().time;
     archive::Name& name = header.name;
     name.last = mark.applied;
     name.revision = mark.revision;
@@ -45,6 +46,12 @@ struct BaseWriter::Work {
     UntilSet effort(abandoned);
     mvcc::HistoryHash hash;
     const mvcc::Error error = store.HashKv({.revision = mark.revision}, &effort, hash);
+    if (error == mvcc::Error::kDamaged) {
+      return MakeStatus(StatusCode::kDataLoss, "a row of the store is corrupt");
+    }
+    if (error == mvcc::Error::kUnreadable) {
+      return MakeStatus(StatusCode::kUnavailable, "a row of the store cannot be read");
+    }
     if (error == mvcc::Error::kNone && !effort.over()) header.hash = hash;
     return OkStatus();
   }
@@ -56,7 +63,10 @@ struct BaseWriter::Work {
       const std::size_t size = std::min<std::uint64_t>(left, part_bytes - body.size());
       COPPICE_RETURN_IF_ERROR(checkpoint->Read(file, offset, size, body));
       offset = size == left ? 0 : offset + size;
-      if (size == left) checkpoint->Release(file++);
+      if (size < left) continue;
+      // Only a check after the read covers the bytes that were read.
+      COPPICE_RETURN_IF_ERROR(checkpoint->Verify(file));
+      checkpoint->Release(file++);
     }
     const std::string previous = parts == 0 ? "" : header.name.Part(parts - 1).ToString();
     part = archive::EncodeObject(
@@ -67,6 +77,7 @@ struct BaseWriter::Work {
   archive::Header header;
   std::shared_ptr<mvcc::KvEngine> engine;  // constant; outlives the checkpoint
   std::unique_ptr<mvcc::Checkpoint> checkpoint;
+  Micros stamped = 0;
   std::size_t file = 0;  // where the next part begins
   std::uint64_t offset = 0;
   std::uint64_t parts = 0;  // that were read
@@ -97,6 +108,7 @@ void BaseWriter::Begin(const std::string& chain, const std::string& gap) {
            [this] {
              const archive::Header own = events_.own();
              const mvcc::AppliedMark mark = work_->checkpoint->mark();
+             stamped_ = work_->stamped;
              work_->header.cluster_id = own.cluster_id;
              work_->header.lineage = own.lineage;
              work_->header.lineage.last = {mark.applied, mark.term};
@@ -130,7 +142,9 @@ void BaseWriter::Upload(archive::Name name, std::string object, std::function<vo
   uploader_.Run(
       [name = std::move(name), object = std::make_shared<const std::string>(std::move(object))](
           archive::Target& target) { return target.Put(name, *object); },
-      [this, next = std::move(next)](const Status& status) { status.ok() ? next() : End(status); });
+      [this, next = std::move(next)](const Status& status) {
+        status.ok() ? next() : End(MakeStatus(StatusCode::kAborted, MessageOf(status)));
+      });
 }
 
 void BaseWriter::ReleaseIfNeeded() {

@@ -11,13 +11,14 @@
 namespace coppice::learner {
 
 // BaseWriter takes a checkpoint of the store, and uploads its files in parts and then the base that
-// lists them. One part is in memory at a time. Thread: the core loop's.
+// lists them, unless a file or a row is corrupt. One part is in memory at a time. Thread: the core
+// loop's.
 class BaseWriter {
  public:
   struct Events {
     // Returns the cluster ID and lineage as of now.
     std::function<archive::Header()> own;
-    // The base is in the archive, or could not be taken.
+    // The base is in the archive, or could not be taken. DataLoss: the store is corrupt.
     std::function<void(const StatusOr<archive::Name>& base)> ended;
   };
 
@@ -36,6 +37,8 @@ class BaseWriter {
   // once a second.
   void ReleaseIfNeeded();
   bool busy() const { return work_ != nullptr; }
+  // The time of the store's newest stamp when the last base was taken; 0 if it had none.
+  Micros stamped() const { return stamped_; }
 
  private:
   struct Work;
@@ -52,6 +55,7 @@ class BaseWriter {
   const std::size_t part_bytes_;
   const Events events_;
   std::shared_ptr<Work> work_;
+  Micros stamped_ = 0;
   bool checking_ = false;  // the disk space
   const std::unique_ptr<process::Host::Worker> worker_;
 };

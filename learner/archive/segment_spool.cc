@@ -24,6 +24,7 @@ StatusOr<SegmentSpool::Contents> SegmentSpool::Recover() const {
   std::vector<File> files;
   for (const std::string& name : names) {
     const std::string path = fmt::format("{}/{}", directory_, name);
+    if (path == BasePath()) continue;
     std::uint64_t number = 0;
     if (name.starts_with(prefix_)) {
       std::from_chars(name.data() + prefix_.size(), name.data() + name.size(), number, 16);
@@ -38,28 +39,47 @@ StatusOr<SegmentSpool::Contents> SegmentSpool::Recover() const {
   const auto first = files.empty() ? archive::Object() : Read(files.front().number);
   for (; !files.empty(); files.pop_back()) {
     const auto last = first.ok() ? Read(files.back().number) : first.status();
-    if (last.ok()) return Contents{std::move(files), first->header, last->header};
+    if (last.ok()) {
+      Contents contents{std::move(files), first->header, last->header};
+      const auto base = ReadFile(BasePath());
+      if (base.ok() && base->header.name.chain == last->header.name.chain) {
+        contents.base = base->header.name;
+      }
+      return contents;
+    }
     Remove(files.back().number);
   }
   return Contents();
 }
 
 Status SegmentSpool::Write(std::uint64_t number, std::string_view object) const {
-  COPPICE_ASSIGN_OR_RETURN(const auto file, disk_->Open(PathOf(number), io::Disk::Mode::kCreate));
+  return WriteFile(PathOf(number), object);
+}
+
+void SegmentSpool::NoteBase(const archive::Name& base) const {
+  WriteFile(BasePath(), archive::EncodeObject({base})).IgnoreError();
+}
+
+Status SegmentSpool::WriteFile(const std::string& path, std::string_view object) const {
+  COPPICE_ASSIGN_OR_RETURN(const auto file, disk_->Open(path, io::Disk::Mode::kCreate));
   COPPICE_RETURN_IF_ERROR(file->Truncate(0));
   return file->WriteAt(0, object);
 }
 
 StatusOr<archive::Object> SegmentSpool::Read(std::uint64_t number) const {
+  return ReadFile(PathOf(number));
+}
+
+StatusOr<archive::Object> SegmentSpool::ReadFile(const std::string& path) const {
   archive::Object object;
   std::string_view body;
-  const auto file = disk_->Open(PathOf(number), io::Disk::Mode::kMustExist);
+  const auto file = disk_->Open(path, io::Disk::Mode::kMustExist);
   if (file.status().code() == StatusCode::kResourceExhausted) return file.status();
   Status read = file.status();
   if (read.ok()) read = (*file)->ReadAt(0, (*file)->Size().value_or(0), object.bytes);
   if (read.ok()) read = archive::DecodeObject(object.bytes, object.header, body);
   if (read.ok()) return object;
-  return MakeStatus(StatusCode::kDataLoss, fmt::format("{}: {}", PathOf(number), MessageOf(read)));
+  return MakeStatus(StatusCode::kDataLoss, fmt::format("{}: {}", path, MessageOf(read)));
 }
 
 void SegmentSpool::Remove(std::uint64_t number) const {

@@ -1,6 +1,7 @@
 #pragma once
 
 #include <cstdint>
+#include <optional>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -23,6 +24,7 @@ class SegmentSpool {
     std::vector<File> files;  // with consecutive numbers
     archive::Header first;    // of these files, if there are any
     archive::Header last;
+    std::optional<archive::Name> base{};  // from NoteBase, if it is of the chain of `last`
   };
 
   // `location` identifies the archive that the segments are for.
@@ -34,11 +36,16 @@ class SegmentSpool {
   // DataLoss if the file is missing or corrupt.
   StatusOr<archive::Object> Read(std::uint64_t number) const;
   void Remove(std::uint64_t number) const;
+  // Tells the next process of the newest base, so that it need not list all and can miss this one.
+  void NoteBase(const archive::Name& base) const;
   // UINT64_MAX if it is unknown.
   std::uint64_t FreeBytes() const;
 
  private:
   std::string PathOf(std::uint64_t number) const;
+  std::string BasePath() const { return directory_ + "/" + prefix_ + "base"; }
+  Status WriteFile(const std::string& path, std::string_view object) const;
+  StatusOr<archive::Object> ReadFile(const std::string& path) const;
 
   io::Disk* disk_;
   std::string directory_;

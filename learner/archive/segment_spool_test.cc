@@ -36,6 +36,14 @@ TEST_F(SegmentSpoolTest, DropsWhatFollowsALostSegment) {
   EXPECT_EQ(FilesOnDisk(), 1U);
 }
 
+TEST_F(SegmentSpoolTest, RemembersTheBaseOfItsLastChainOnly) {
+  const archive::Name base{archive::Kind::kBase, archive::ChainName("l1", 1), Index(2)};
+  spool_.NoteBase(base);
+  EXPECT_EQ(spool_.Recover()->base, base);
+  spool_.NoteBase({archive::Kind::kBase, archive::ChainName("l1", 2), Index(2)});
+  EXPECT_FALSE(spool_.Recover()->base.has_value());
+}
+
 TEST_F(SegmentSpoolTest, GivesAnotherArchiveNothing) {
   EXPECT_TRUE(SegmentSpool(disk_, "d", "s3://b").Recover()->files.empty());
   EXPECT_EQ(FilesOnDisk(), 0U);

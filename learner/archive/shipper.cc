@@ -1,6 +1,7 @@
 #include "learner/archive/shipper.h"
 
 #include <algorithm>
+#include <atomic>
 #include <utility>
 #include <vector>
 
@@ -9,9 +10,17 @@ namespace {
 
 // A small segment counts as this much, which bounds the number of files.
 constexpr std::uint64_t kSpooledBytesMin = 64U << 10;
+constexpr int kRetriesAtStop = 3;
 
 Status WriteSegment(const SegmentSpool& spool, std::uint64_t number, const Segment& segment) {
   return spool.Write(number, archive::EncodeObject(segment.header, segment.entries));
+}
+
+StatusOr<archive::Name> UploadSegment(archive::Target& target, const SegmentSpool& spool,
+                                      std::uint64_t number) {
+  COPPICE_ASSIGN_OR_RETURN(const archive::Object object, spool.Read(number));
+  COPPICE_RETURN_IF_ERROR(target.Put(object.header.name, object.bytes));
+  return object.header.name;
 }
 
 // Returns the first segment of the chain of `name` that sorts after `after`.
@@ -40,11 +49,37 @@ Status CheckContinues(archive::Target& target, const SegmentSpool::Contents& spo
   return MakeStatus(StatusCode::kDataLoss, "the learner's spool did not continue the archive");
 }
 
+// The earlier process has not looked for its last uploads, so this lists the log since the base.
+StatusOr<Shipper::Resumption> ReadResumption(archive::Target& target,
+                                             const SegmentSpool::Contents& spooled) {
+  const std::string& chain = spooled.last.name.chain;
+  Shipper::Resumption found{spooled.base};
+  COPPICE_RETURN_IF_ERROR(target.List(archive::FolderOf(archive::Kind::kBase, chain),
+                                      spooled.base ? spooled.base->ToString() : "",
+                                      [&found](const archive::Name& base) {
+                                        found.base = base;
+                                        return true;
+                                      }));
+  if (!found.base) return found;
+  Index next = found.base->last + 1;
+  const auto extend = [&next](const archive::Name& segment) {
+    if (Index(segment.number) > next) return false;
+    next = segment.last + 1;
+    return true;
+  };
+  COPPICE_RETURN_IF_ERROR(target.List(archive::FolderOf(archive::Kind::kSegment, chain),
+                                      archive::NameBefore(archive::Kind::kSegment, chain, next),
+                                      extend));
+  found.log_whole = next >= Index(spooled.first.name.number);
+  return found;
+}
+
 }  // namespace
 
 Shipper::Shipper(process::Runtime& runtime, Uploader& uploader, SegmentSpool spool,
                  const Limits& limits, Events events)
-    : uploader_(uploader),
+    : loop_(runtime.core()),
+      uploader_(uploader),
       spool_(std::move(spool)),
       limits_(limits),
       events_(std::move(events)),
@@ -56,6 +91,7 @@ StatusOr<std::optional<archive::Header>> Shipper::Recover() {
   for (const SegmentSpool::File& file : std::exchange(recovered_.files, {})) {
     Push({file.number, file.bytes});
   }
+  unchecked_ = !idle();
   return idle() ? std::nullopt : std::optional(recovered_.last);
 }
 
@@ -67,18 +103,16 @@ void Shipper::Push(Item item) {
 }
 
 void Shipper::Resume() {
-  const auto base_time = std::make_shared<Micros>();
-  const auto check = [spooled = recovered_, base_time](archive::Target& target) {
+  const auto found = std::make_shared<Resumption>();
+  const auto check = [spooled = recovered_, found](archive::Target& target) -> Status {
     COPPICE_RETURN_IF_ERROR(CheckContinues(target, spooled));
-    return target.List(archive::FolderOf(archive::Kind::kBase, spooled.last.name.chain), "",
-                       [&base_time](const archive::Name& base) {
-                         *base_time = base.through;
-                         return true;
-                       });
+    COPPICE_ASSIGN_OR_RETURN(*found, ReadResumption(target, spooled));
+    return OkStatus();
   };
-  uploader_.Run(check, [this, base_time](const Status& status) {
+  uploader_.Run(check, [this, found](const Status& status) {
     if (!status.ok()) return Drop(std::string(MessageOf(status)));
-    events_.checked(*base_time);
+    unchecked_ = false;
+    events_.checked(*found);
     UploadNext();
   });
 }
@@ -117,17 +151,20 @@ void Shipper::Written(std::uint64_t number, const Status& status) {
 
 void Shipper::UploadNext() {
   if (uploader_.busy() || queue_.empty() || queue_.front().unwritten != nullptr) return;
-  const auto upload = [spool = spool_, number = queue_.front().number](archive::Target& target) {
-    COPPICE_ASSIGN_OR_RETURN(const archive::Object object, spool.Read(number));
-    return target.Put(object.header.name, object.bytes);
+  const auto name = std::make_shared<archive::Name>();
+  const auto upload = [spool = spool_, number = queue_.front().number,
+                       name](archive::Target& target) -> Status {
+    COPPICE_ASSIGN_OR_RETURN(*name, UploadSegment(target, spool, number));
+    return OkStatus();
   };
-  uploader_.Run(upload, [this](const Status& status) {
-    if (status.ok()) return Uploaded();
+  uploader_.Run(upload, [this, name, began = loop_.now()](const Status& status) {
+    upload_time_ = loop_.now() - began;
+    if (status.ok()) return Uploaded(*name);
     Drop("the learner's spool was damaged: " + std::string(MessageOf(status)));
   });
 }
 
-void Shipper::Uploaded() {
+void Shipper::Uploaded(const archive::Name& name) {
   const Item item = std::move(queue_.front());
   queue_.pop_front();
   bytes_ -= item.bytes;
@@ -136,11 +173,16 @@ void Shipper::Uploaded() {
     worker_->Run([this, number] { spool_.Remove(number); }, [] {});
   }
   UploadNext();
-  events_.shipped();
+  events_.shipped(name);
+}
+
+void Shipper::NoteBase(const archive::Name& base) {
+  worker_->Run([this, base] { spool_.NoteBase(base); }, [] {});
 }
 
 void Shipper::Clear() {
   uploader_.Abandon();
+  unchecked_ = false;
   // The newest go first, so that a crash meanwhile leaves no hole.
   std::vector<std::uint64_t> numbers;
   for (; !queue_.empty(); queue_.pop_back()) numbers.push_back(queue_.back().number);
@@ -168,13 +210,37 @@ void Shipper::PollDisk(std::function<void(std::uint64_t)> done) {
                });
 }
 
-void Shipper::Finish(std::optional<Segment> last) {
+Status Shipper::Finish(std::optional<Segment> last, Micros wait) {
   worker_.reset();
   if (last) Push({next_number_, 0, 0, std::make_shared<const Segment>(*std::move(last))});
   for (const Item& item : queue_) {
-    if (item.unwritten != nullptr && !WriteSegment(spool_, item.number, *item.unwritten).ok())
-      return;
+    if (item.unwritten == nullptr || WriteSegment(spool_, item.number, *item.unwritten).ok())
+      continue;
+    break;  // the upload ends at this segment, and names it
   }
+  return idle() ? OkStatus() : UploadRest(wait);
+}
+
+// The files stay, for the next process repeats uploads safely, but this job may outlive the spool.
+Status Shipper::UploadRest(Micros wait) {
+  std::vector<std::uint64_t> numbers;
+  for (const Item& item : queue_) numbers.push_back(item.number);
+  const auto spooled = unchecked_ ? std::optional(recovered_) : std::nullopt;
+  const auto too_late = std::make_shared<std::atomic<bool>>(false);
+  const auto upload = [spool = spool_, numbers, spooled,
+                       too_late](archive::Target& target) -> Status {
+    if (spooled) COPPICE_RETURN_IF_ERROR(CheckContinues(target, *spooled));
+    int failures = 0;
+    for (std::size_t next = 0; next < numbers.size() && !*too_late;) {
+      Status status = UploadSegment(target, spool, numbers[next]).status();
+      if (!status.ok() && ++failures > kRetriesAtStop) return status;
+      if (status.ok()) ++next;
+    }
+    return OkStatus();
+  };
+  Status status = uploader_.RunLast(upload, wait);
+  *too_late = true;
+  return status;
 }
 
 }  // namespace coppice::learner

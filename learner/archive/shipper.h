@@ -21,10 +21,14 @@ class Shipper {
     std::uint64_t spool_bytes = 0;
     std::uint64_t memory_bytes = 0;  // of segments that wait for the spool's disk
   };
+  // Resumption is what the target has of the earlier process's chain.
+  struct Resumption {
+    std::optional<archive::Name> base;  // the newest that it has had; it may be lost
+    bool log_whole = true;              // from there to the spool
+  };
   struct Events {
-    // The answer to Resume: when the chain's newest base was taken, or 0 if it has none.
-    std::function<void(Micros base_time)> checked;
-    std::function<void()> shipped;  // a segment
+    std::function<void(const Resumption& found)> checked;  // the answer to Resume
+    std::function<void(const archive::Name& segment)> shipped;
     // A segment is lost, or must not be uploaded. The spool is now empty.
     std::function<void(const std::string& why)> dropped;
   };
@@ -42,18 +46,22 @@ class Shipper {
 
   // Does not take the segment if a limit is reached. The error says which.
   Status Add(Segment segment);
+  void NoteBase(const archive::Name& base);
   // Deletes all segments.
   void Clear();
   // Measures the free disk space on the worker.
   void PollDisk(std::function<void(std::uint64_t free_bytes)> done);
-  // After the loops have stopped: writes to the spool what it lacks, and then `last`. Blocks.
-  void Finish(std::optional<Segment> last);
+  // After the loops have stopped: writes to the spool what it lacks, and then `last`, and
+  // uploads the spool for at most `wait` (Uploader::RunLast). Returns why some of it remains.
+  Status Finish(std::optional<Segment> last, Micros wait);
 
   bool idle() const { return queue_.empty(); }
   // What waits for its upload, as it counts towards the limit.
   std::uint64_t bytes() const { return bytes_; }
   // Segment::fresh_as_of of the last one that was uploaded.
   Time shipped_as_of() const { return shipped_as_of_; }
+  // How long that upload took, with its retries.
+  Micros upload_time() const { return upload_time_; }
 
  private:
   struct Item {
@@ -66,9 +74,11 @@ class Shipper {
   void Push(Item item);
   void Written(std::uint64_t number, const Status& status);
   void UploadNext();
-  void Uploaded();
+  void Uploaded(const archive::Name& name);
+  Status UploadRest(Micros wait);
   void Drop(const std::string& why);
 
+  io::Loop& loop_;
   Uploader& uploader_;
   const SegmentSpool spool_;
   const Limits limits_;
@@ -80,6 +90,8 @@ class Shipper {
   std::uint64_t bytes_ = 0;
   std::uint64_t unwritten_bytes_ = 0;  // at the worker, even if Clear has dropped them
   bool polling_ = false;
+  bool unchecked_ = false;  // Resume has not found yet that the spool continues the target
+  Micros upload_time_ = 0;
   Time shipped_as_of_ = 0;
   std::unique_ptr<process::Host::Worker> worker_;
 };

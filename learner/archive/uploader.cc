@@ -1,5 +1,7 @@
 #include "learner/archive/uploader.h"
 
+#include <chrono>
+#include <future>
 #include <utility>
 
 #include "common/base/check.h"
@@ -13,12 +15,13 @@ constexpr Micros kUploadLogInterval = 60 * kSecond;
 }  // namespace
 
 Uploader::Uploader(process::Runtime& runtime, std::shared_ptr<archive::Target> target,
-                   metrics::Counter& errors)
+                   metrics::Counter& errors, const std::string& thread_name)
     : loop_(runtime.core()),
       target_(std::move(target)),
       errors_(errors),
       rng_(runtime.host().RandomId()),
-      worker_(runtime.host().MakeWorker(loop_, "upload", process::Host::Urgency::kNobodyWaits)) {}
+      worker_(runtime.host().MakeWorker(loop_, thread_name, process::Host::Urgency::kNobodyWaits)) {
+}
 
 Uploader::~Uploader() {
   Abandon();
@@ -30,6 +33,17 @@ void Uploader::Start(Job job, Done done, bool retries) {
   done_ = std::move(done);
   retries_ = retries;
   if (!running_) Try();
+}
+
+Status Uploader::RunLast(Job job, Micros wait) {
+  if (wait == 0) return job(*target_);
+  const auto result = std::make_shared<std::promise<Status>>();
+  std::future<Status> ended = result->get_future();
+  worker_->Run(
+      [job = std::move(job), target = target_, result] { result->set_value(job(*target)); }, [] {});
+  if (ended.wait_for(std::chrono::microseconds(wait)) == std::future_status::ready)
+    return ended.get();
+  return MakeStatus(StatusCode::kDeadlineExceeded, "the target is too slow");
 }
 
 void Uploader::Abandon() {

@@ -23,7 +23,7 @@ class Uploader {
 
   // `runtime` and `errors` outlive it.
   Uploader(process::Runtime& runtime, std::shared_ptr<archive::Target> target,
-           metrics::Counter& errors);
+           metrics::Counter& errors, const std::string& thread_name = "upload");
   ~Uploader();
   Uploader(const Uploader&) = delete;
   Uploader& operator=(const Uploader&) = delete;
@@ -31,6 +31,9 @@ class Uploader {
   // Calls `done` once the job has succeeded, or has failed with DataLoss. Not while busy.
   void Run(Job job, Done done) { Start(std::move(job), std::move(done), /*retries=*/true); }
   void RunOnce(Job job, Done done) { Start(std::move(job), std::move(done), /*retries=*/false); }
+  // After the loops have stopped: runs `job` once the running one has ended, and blocks for at most
+  // `wait`. With 0, it runs `job` on the caller's thread, because simulated workers need the loop.
+  Status RunLast(Job job, Micros wait);
   // The job is not repeated, and its `done` is not called. It may still take effect.
   void Abandon();
   bool busy() const { return done_ != nullptr; }

@@ -88,14 +88,17 @@ def an_outage_that_fills_the_spool_leaves_a_gap():
         write_segments(cluster, archive, 1)
         stall = mock.inject("stall", "PUT")
         with repeating(write_and_read):
-            eventually(lambda: stall.hits and cluster.metric("l1", "coppice_archive_spool_bytes") > 1 << 18)
+            eventually(lambda: stall.hits)
             spooled, age = contents(learner), cluster.metric("l1", AGE)
+            for _ in range(9):  # a full segment is spooled at once, and the next one finds no space
+                learner.put(b"large", os.urandom(1 << 20))
+            learner.put(b"large")
             eventually(lambda: cluster.metric("l1", GAPS) and cluster.metric("l1", AGE) > age + 1)
         write_and_read()
         lost, moment = learner.put(b"lost"), archiving.now()
         learner.put(b"lost")
         age = cluster.metric("l1", AGE)
-        assert GAP_LINE in cluster.log_text("l1") and cluster.metric("l1", "coppice_archive_spool_bytes") < 1.1 * 2**20
+        assert GAP_LINE in cluster.log_text("l1") and cluster.metric("l1", "coppice_archive_spool_bytes") < 6 << 20
         mock.heal()
         archive.check_matches(cluster)
         eventually(lambda: cluster.metric("l1", AGE) < age)

@@ -91,7 +91,8 @@ class TestLearner {
       std::string bytes;
       COPPICE_CHECK(checkpoint->Read(file, 0, base.files[file].size, bytes).ok());
       const Name part = base.name.Part(base.name.number++);
-      COPPICE_CHECK(target_.Put(part, EncodeObject({part}, bytes)).ok());
+      COPPICE_CHECK(
+          target_.Put(part, EncodeObject({part, own_.cluster_id, own_.lineage}, bytes)).ok());
     }
     COPPICE_CHECK(target_.Put(base.name, EncodeObject(base)).ok());
     return base.name;

@@ -67,6 +67,7 @@ SimArchive::SimArchive(const Plan& plan, Coverage& coverage, bool prunes)
   options_.spool_bytes = 1U << 20;
   options_.retention = prunes && rng_.Chance(0.5) ? 3 * kSecond : 0;
   options_.bases_min = rng_.Between(1, 3);
+  options_.stop_wait = 0;
   options_.part_bytes = 64U << 10;
   if (!plan.archives || !plan.snapshot_files || plan.rocksdb) return;
   options_.open_target = [target = faulty_] { return target; };
