@@ -31,6 +31,10 @@ coppice_test(sim_tree_test LONG
   SOURCES tree_test.cc
   DEPS sim)
 
+coppice_test(sim_archive_test LONG
+  SOURCES archive/faults_test.cc
+  DEPS sim)
+
 coppice_test(sim_distance_test
   SOURCES degraded_test.cc far_voters_test.cc slow_learners_test.cc
   DEPS sim)

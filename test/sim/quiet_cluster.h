@@ -28,6 +28,7 @@ struct Shape {
   std::map<std::string, int> regions{};
   Micros round_trip = 0;  // between any two regions
   bool zones = false;     // each node is given its region as --zone
+  bool stops = false;     // the test stops processes
 };
 
 class QuietCluster {
@@ -182,7 +183,9 @@ class QuietCluster {
     Machine::Hooks hooks;
     hooks.after_turn = [](Machine&) {};
     hooks.ending = [](Machine&) {};
-    hooks.ended = [](Machine& machine) { ADD_FAILURE() << machine.name() << " has ended"; };
+    hooks.ended = [this](Machine& machine) {
+      EXPECT_TRUE(shape_.stops) << machine.name() << " has ended";
+    };
     hooks.refused = [](Machine& machine, const Status& status) {
       ADD_FAILURE() << machine.name() << ": " << status.ToString();
     };
