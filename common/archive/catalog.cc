@@ -14,29 +14,42 @@ namespace {
 
 constexpr std::size_t kEndsTried = 4;  // segments, for a chain's newest header
 
-// Finds the chain's end, and the newest header that can be read.
-Status ReadEnd(Target& target, Chain& chain) {
-  const Name& base = chain.bases.back();
-  std::vector<Name> segments;
-  COPPICE_RETURN_IF_ERROR(target.List(FolderOf(Kind::kSegment, base.chain),
-                                      NameBefore(Kind::kSegment, base.chain, base.last),
-                                      [&segments](const Name& name) {
-                                        if (segments.size() == kEndsTried) {
-                                          segments.erase(segments.begin());
-                                        }
-                                        segments.push_back(name);
-                                        return true;
-                                      }));
-  chain.end = segments.empty() ? base : segments.back();
-  std::vector<Name> tried(segments.rbegin(), segments.rend());
-  tried.insert(tried.end(), chain.bases.rbegin(), chain.bases.rend());
-  for (const Name& name : tried) {
+// Reads the first header that it can. Each error other than damage may have taken seconds.
+Status ReadAnyHeader(Target& target, std::span<const Name> names, Header& header) {
+  Status failed;
+  for (const Name& name : names) {
     StatusOr<Object> object = ReadObject(target, name);
-    if (IsDamage(object.status())) continue;
-    COPPICE_RETURN_IF_ERROR(object.status());
-    chain.newest = std::move(object->header);
-    break;
+    if (object.ok()) header = std::move(object->header);
+    if (!IsDamage(object.status())) return object.status();
+    failed = object.status();
   }
+  return failed;
+}
+
+Status ListLogFrom(Target& target, const Name& base, const Target::Visit& visit) {
+  return target.List(FolderOf(Kind::kSegment, base.chain),
+                     NameBefore(Kind::kSegment, base.chain, base.last), visit);
+}
+
+// Finds the chain's first stamp, its end, and the newest header that can be read.
+Status ReadEnds(Target& target, Chain& chain) {
+  chain.first_stamp = StampedTimeOf(chain.bases.front());
+  if (chain.first_stamp == 0) {
+    COPPICE_RETURN_IF_ERROR(ListLogFrom(target, chain.bases.front(), [&chain](const Name& name) {
+      chain.first_stamp = name.time;
+      return name.time == 0;
+    }));
+  }
+  std::vector<Name> segments;  // newest first
+  COPPICE_RETURN_IF_ERROR(ListLogFrom(target, chain.bases.back(), [&segments](const Name& name) {
+    if (segments.size() == kEndsTried) segments.pop_back();
+    segments.insert(segments.begin(), name);
+    return true;
+  }));
+  chain.end = segments.empty() ? chain.bases.back() : segments.front();
+  if (!segments.empty() && ReadAnyHeader(target, segments, chain.newest).ok()) return OkStatus();
+  const std::vector<Name> bases(chain.bases.rbegin(), chain.bases.rend());
+  chain.unreadable = ReadAnyHeader(target, bases, chain.newest);
   return OkStatus();
 }
 
@@ -74,40 +87,99 @@ Status HoleBefore(Target& target, const Name& after, Index reached) {
   return Damaged(after, "before it, " + entries);
 }
 
-Status CheckPartsExist(Target& target, const Name& base) {
-  std::vector<std::uint64_t> parts;
-  COPPICE_RETURN_IF_ERROR(target.List(FolderOf(Kind::kPart, base.chain),
-                                      NameBefore(Kind::kPart, base.chain, base.last),
-                                      [&](const Name& part) {
-                                        if (part == base.Part(part.number)) {
-                                          parts.push_back(part.number);
-                                        }
-                                        return part.last == base.last;
-                                      }));
-  std::ranges::sort(parts);
-  std::uint64_t next = 0;
-  while (next < parts.size() && parts[next] == next) ++next;
-  return next >= base.number ? OkStatus() : Damaged(base.Part(next), "it is missing");
+// Returns for each base of the chain the number of its first missing part, or how many it has.
+StatusOr<std::vector<std::uint64_t>> CountParts(Target& target, const Chain& chain) {
+  std::vector<std::vector<std::uint64_t>> parts(chain.bases.size());
+  const auto add = [&](const Name& part) {
+    auto base = std::ranges::lower_bound(chain.bases, part.last, {}, &Name::last);
+    for (; base != chain.bases.end() && base->last == part.last; ++base) {
+      if (part != base->Part(part.number)) continue;
+      parts[static_cast<std::size_t>(base - chain.bases.begin())].push_back(part.number);
+    }
+    return true;
+  };
+  COPPICE_RETURN_IF_ERROR(target.List(FolderOf(Kind::kPart, chain.end.chain), "", add));
+  std::vector<std::uint64_t> counts;
+  for (std::vector<std::uint64_t>& numbers : parts) {
+    std::ranges::sort(numbers);
+    std::uint64_t& next = counts.emplace_back();
+    while (next < numbers.size() && numbers[next] == next) ++next;
+  }
+  return counts;
 }
 
-Status AddStretches(Target& target, const Chain& chain, Coverage& coverage) {
-  bool continues = false;  // the last stretch reaches this base
-  for (std::size_t i = 0; i < chain.bases.size(); ++i) {
-    const Name& base = chain.bases[i];
-    const Status whole = CheckPartsExist(target, base);
-    if (!whole.ok() && !IsDamage(whole)) return whole;
-    if (!whole.ok()) coverage.missing.push_back(whole);
-    if (!whole.ok() && !continues) continue;
-    const Goal goal = NextBaseOf(chain, i);
-    COPPICE_ASSIGN_OR_RETURN(const Route route, FindRoute(target, base, goal));
-    if (!continues) coverage.stretches.push_back({base, base});
-    // An empty segment may confirm an earlier time than that of a base without a stamp.
-    const bool adds = route.end().last > base.last || EndTimeOf(route.end()) > EndTimeOf(base);
-    coverage.stretches.back().last = adds ? route.end() : base;
-    continues = goal.IsReachedBy(route.end());
-    if (!route.hole.ok()) coverage.missing.push_back(route.hole);
+// ChainWalk finds the stretches of one chain, in one pass over its names.
+class ChainWalk {
+ public:
+  ChainWalk(Target& target, Coverage& coverage) : target_(target), coverage_(coverage) {}
+
+  Status Run(const Chain& chain) {
+    COPPICE_ASSIGN_OR_RETURN(const std::vector<std::uint64_t> parts, CountParts(target_, chain));
+    std::size_t next = 0;
+    COPPICE_RETURN_IF_ERROR(ListLogFrom(target_, chain.bases.front(), [&](const Name& segment) {
+      Follow(segment);
+      for (; next < parts.size() && chain.bases[next].last <= segment.last; ++next) {
+        Begin(chain.bases[next], parts[next]);
+        Follow(segment);
+      }
+      return true;
+    }));
+    for (; next < parts.size(); ++next) Begin(chain.bases[next], parts[next]);
+    for (const Loss& loss : losses_) {
+      COPPICE_ASSIGN_OR_RETURN(const bool pruned, IsPruned(target_, loss.base));
+      if (pruned) continue;
+      coverage_.missing.push_back(loss.name.kind == Kind::kPart
+                                      ? Damaged(loss.name, "it is missing")
+                                      : HoleBefore(target_, loss.name, loss.reached));
+    }
+    return OkStatus();
   }
-  return OkStatus();
+
+ private:
+  struct Loss {
+    Name base;  // that needs what is missing
+    Name name;  // a missing part, or the segment after a hole
+    Index reached{};
+  };
+
+  void Begin(const Name& base, std::uint64_t parts) {
+    if (parts < base.number) return losses_.push_back({base, base.Part(parts)});
+    if (!base_ || coverage_.stretches.back().last.last < base.last) {
+      coverage_.stretches.push_back({base, base});
+    }
+    base_ = base;
+  }
+
+  void Follow(const Name& segment) {
+    if (!base_) return;
+    Name& end = coverage_.stretches.back().last;
+    if (Index(segment.number) <= end.last + 1) {
+      end = Extend(end, segment);
+      return;
+    }
+    losses_.push_back({*base_, segment, end.last});
+    base_.reset();
+  }
+
+  Target& target_;
+  Coverage& coverage_;
+  std::optional<Name> base_;  // the newest of the last stretch, while that goes on
+  std::vector<Loss> losses_;
+};
+
+StatusOr<std::set<std::string>> ChainsWithBase(Target& target) {
+  std::set<std::string> chains;
+  COPPICE_RETURN_IF_ERROR(target.List(FolderOf(Kind::kBase, ""), "", [&chains](const Name& base) {
+    chains.insert(base.chain);
+    return true;
+  }));
+  return chains;
+}
+
+// Entries without a stamp or a revision, such as an election's, leave no time out.
+bool Adjoin(const Name& end, const Name& base) {
+  return base.last <= end.last ||
+         (base.revision == end.revision && end.time != 0 && StampedTimeOf(base) == end.time);
 }
 
 }  // namespace
@@ -122,7 +194,11 @@ StatusOr<std::vector<History>> ReadHistories(Target& target, std::string_view le
   std::ranges::stable_sort(chains, {}, [](const Chain& chain) { return chain.bases[0].through; });
   std::vector<History> histories;
   for (Chain& chain : chains) {
-    COPPICE_RETURN_IF_ERROR(ReadEnd(target, chain));
+    COPPICE_RETURN_IF_ERROR(ReadEnds(target, chain));
+    if (IsDamage(chain.unreadable)) {
+      COPPICE_ASSIGN_OR_RETURN(const bool pruned, IsPruned(target, chain.bases.back()));
+      if (pruned) continue;
+    }
     const auto fits = [&chain](const History& history) {
       return std::ranges::all_of(history.chains, [&chain](const Chain& other) {
         return AreOneHistory(chain.newest, other.newest);
@@ -138,40 +214,90 @@ StatusOr<std::vector<History>> ReadHistories(Target& target, std::string_view le
   return histories;
 }
 
-StatusOr<std::vector<Name>> FindLogsWithoutBase(Target& target) {
-  std::set<std::string> with_base;
-  COPPICE_RETURN_IF_ERROR(target.List(FolderOf(Kind::kBase, ""), "", [&](const Name& base) {
-    with_base.insert(base.chain);
-    return true;
+const Name& BeginOf(const History& history) {
+  const auto index = [](const Chain& chain) { return chain.bases.front().last; };
+  return std::ranges::min_element(history.chains, {}, index)->bases.front();
+}
+
+Name EndOf(const History& history) {
+  const auto index = [](const Chain& chain) { return chain.end.last; };
+  const Chain& last = *std::ranges::max_element(history.chains, {}, index);
+  return Extend(last.bases.back(), last.end);
+}
+
+StatusOr<bool> IsPruned(Target& target, const Name& base) {
+  bool listed = false;
+  COPPICE_RETURN_IF_ERROR(target.List(FolderOf(Kind::kBase, base.chain), "", [&](const Name& name) {
+    listed = name == base;
+    return !listed;
   }));
-  std::vector<Name> ends;
+  return !listed;
+}
+
+bool BaselessLog::Continues(const History& history) const {
+  return newest.has_base && end.last > EndOf(history).last &&
+         AreOneHistory(newest, history.chains.back().newest);
+}
+
+bool BaselessLog::Succeeds(const std::vector<History>& histories) const {
+  return newest.has_base && std::ranges::all_of(histories, [this](const History& history) {
+           return end.time > StampedTimeOf(EndOf(history)) &&
+                  !AreOneHistory(newest, history.chains.back().newest);
+         });
+}
+
+Status BaselessLog::Damage() const {
+  return MakeStatus(StatusCode::kDataLoss,
+                    fmt::format("the log in {} up to revision {} has lost its base",
+                                FolderOf(Kind::kSegment, end.chain), end.revision));
+}
+
+StatusOr<std::vector<BaselessLog>> FindLogsWithoutBase(Target& target) {
+  COPPICE_ASSIGN_OR_RETURN(std::set<std::string> with_base, ChainsWithBase(target));
+  std::vector<BaselessLog> logs;
   std::optional<std::string> after = "";
   const auto visit = [&](const Name& segment) {
     if (with_base.contains(segment.chain)) {
       after = NameBefore(Kind::kSegment, segment.chain, Index(UINT64_MAX));  // the next chain
       return false;
     }
-    if (!segment.has_entries()) return true;
-    if (!ends.empty() && ends.back().chain == segment.chain) ends.pop_back();
-    ends.push_back(segment);
+    if (!logs.empty() && logs.back().end.chain == segment.chain) {
+      logs.back().end = segment;
+    } else if (segment.has_entries()) {
+      logs.push_back({segment});
+    }
     return true;
   };
   while (const std::optional<std::string> from = std::exchange(after, std::nullopt)) {
     COPPICE_RETURN_IF_ERROR(target.List(FolderOf(Kind::kSegment, ""), *from, visit));
   }
-  return ends;
+  if (logs.empty()) return logs;
+  // A base may have been completed since the first listing.
+  COPPICE_ASSIGN_OR_RETURN(with_base, ChainsWithBase(target));
+  std::erase_if(logs, [&](const BaselessLog& log) { return with_base.contains(log.end.chain); });
+  for (BaselessLog& log : logs) ReadAnyHeader(target, {&log.end, 1}, log.newest).IgnoreError();
+  return logs;
 }
 
+// The replay of a base without a stamp in its name shows whether it is early enough.
 bool Goal::MayStartAt(const Name& base) const {
-  if (time != 0) return base.time <= time;
+  if (time != 0) return StampedTimeOf(base) <= time;
   if (revision != 0) return base.revision <= revision;
   return index == Index() || base.last <= index;
 }
 
 bool Goal::IsReachedBy(const Name& name) const {
-  if (time != 0) return EndTimeOf(name) >= time || name.time > time;
+  if (time != 0) return StampedTimeOf(name) >= time;
   if (revision != 0) return name.revision >= revision;
   return index != Index() && name.last >= index;
+}
+
+Name Extend(const Name& end, const Name& segment) {
+  const Micros time = StampedTimeOf(end);
+  if (std::pair(segment.last, StampedTimeOf(segment)) <= std::pair(end.last, time)) return end;
+  Name extended = segment;
+  extended.time = std::max(segment.time, time);
+  return extended;
 }
 
 Goal NextBaseOf(const Chain& chain, std::size_t base) {
@@ -179,24 +305,21 @@ Goal NextBaseOf(const Chain& chain, std::size_t base) {
 }
 
 StatusOr<Route> FindRoute(Target& target, const Name& base, const Goal& goal) {
-  // A stamp outranks the learner's clock, so the route to a time goes on until there is a later
-  // one.
+  // Further writes may have the same stamp, so the route to a time goes on until a later one.
   const auto ends_at = [&goal](const Name& name) {
-    return goal.time != 0 ? name.time > goal.time : goal.IsReachedBy(name);
+    return goal.time != 0 ? StampedTimeOf(name) > goal.time : goal.IsReachedBy(name);
   };
   Route route{base};
   if (ends_at(base)) return route;
   std::optional<Name> after_hole;
-  COPPICE_RETURN_IF_ERROR(target.List(FolderOf(Kind::kSegment, base.chain),
-                                      NameBefore(Kind::kSegment, base.chain, base.last),
-                                      [&](const Name& segment) {
-                                        if (Index(segment.number) > route.end().last + 1) {
-                                          after_hole = segment;
-                                          return false;
-                                        }
-                                        route.segments.push_back(segment);
-                                        return !ends_at(segment);
-                                      }));
+  COPPICE_RETURN_IF_ERROR(ListLogFrom(target, base, [&](const Name& segment) {
+    if (Index(segment.number) > route.end().last + 1) {
+      after_hole = segment;
+      return false;
+    }
+    route.segments.push_back(segment);
+    return !ends_at(segment);
+  }));
   if (after_hole) route.hole = HoleBefore(target, *after_hole, route.end().last);
   return route;
 }
@@ -204,14 +327,14 @@ StatusOr<Route> FindRoute(Target& target, const Name& base, const Goal& goal) {
 StatusOr<Coverage> ReadCoverage(Target& target, const History& history) {
   Coverage coverage;
   for (const Chain& chain : history.chains) {
-    COPPICE_RETURN_IF_ERROR(AddStretches(target, chain, coverage));
+    COPPICE_RETURN_IF_ERROR(ChainWalk(target, coverage).Run(chain));
   }
   std::vector<Stretch> pieces = std::exchange(coverage.stretches, {});
-  std::ranges::sort(pieces, {}, [](const Stretch& piece) { return piece.first.time; });
+  std::ranges::sort(pieces, {}, [](const Stretch& piece) { return piece.first.last; });
   for (Stretch& piece : pieces) {
     Stretch* const open = coverage.stretches.empty() ? nullptr : &coverage.stretches.back();
-    if (open != nullptr && piece.first.time <= EndTimeOf(open->last)) {
-      if (EndTimeOf(piece.last) > EndTimeOf(open->last)) open->last = piece.last;
+    if (open != nullptr && Adjoin(open->last, piece.first)) {
+      open->last = Extend(open->last, piece.last);
       continue;
     }
     if (open != nullptr) {

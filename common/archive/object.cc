@@ -62,6 +62,8 @@ std::string BeginObject(const Header& header, std::size_t body_bytes) {
     PutMessageField(fields, 10, message);
   }
   PutIntField(fields, 11, header.log_cost);
+  PutIntField(fields, 12, header.has_base ? 1 : 0);
+  PutBytesField(fields, 13, header.doubts.Encode());
   std::string object;
   object.reserve(sizeof(kObjectMagic) + kVarintSizeMax + fields.size() + body_bytes + 4);
   PutLe(object, kObjectMagic);
@@ -79,10 +81,12 @@ bool DecodeHeader(std::string_view fields, Header& header) {
     if (field == 5) header.sealed = static_cast<Micros>(value);
     if (field == 6) header.digest = static_cast<std::uint32_t>(value);
     if (field == 11) header.log_cost = value;
+    if (field == 12) header.has_base = value != 0;
     return true;
   };
   return ForEachField(fields, number, [&header](std::uint32_t field, std::string_view bytes) {
     if (field == 3) return replica::DecodeLineage(bytes, header.lineage);
+    if (field == 13) return header.doubts.Decode(bytes);
     if (field == 4) header.previous = bytes;
     if (field == 7) header.gap = bytes;
     if (field == 8) header.file_format = bytes;

@@ -12,6 +12,7 @@
 #include "common/base/status.h"
 #include "common/base/time.h"
 #include "common/mvcc/checkpoint.h"
+#include "common/mvcc/stamps/clock_doubts.h"
 #include "common/mvcc/store.h"
 #include "common/replica/lineage.h"
 
@@ -34,13 +35,13 @@ struct Name {
   Kind kind = Kind::kSegment;
   std::string chain{};  // "LEARNER/ID": one learner's record of the log, without a gap
   Index last{};
-  // Of a segment: the chain up to it has every write that was acknowledged by this time. Of a base:
-  // when it was taken.
+  // When it was made, by the learner's clock; of a segment with stamps, the last of them. It orders
+  // names and ages objects, but decides no export.
   Micros through = 0;
   // Of a segment: its first index. Of a base: how many parts it has. Of a part: its number, from 0.
   std::uint64_t number = 0;
   Revision revision = 0;  // after `last`
-  Micros time = 0;        // no write up to `last` is later
+  Micros time = 0;        // the newest stamp, or 0; `through` if a base's revision has no stamp
 
   bool has_entries() const { return kind == Kind::kSegment && Index(number) <= last; }
   Name Part(std::uint64_t part) const;  // of a base
@@ -49,6 +50,11 @@ struct Name {
   static std::optional<Name> Parse(std::string_view text);
   bool operator==(const Name&) const = default;
 };
+
+// The newest stamp up to the object's last entry, or 0 if its name has none.
+inline Micros StampedTimeOf(const Name& name) {
+  return name.kind != Kind::kSegment && name.time == name.through ? 0 : name.time;
+}
 
 // Turns a learner's name into the first half of its chains' names.
 std::string LearnerFolder(std::string_view learner);
@@ -68,6 +74,8 @@ struct Header {
   Micros sealed = 0;           // by the learner's clock, after it applied the entries
   std::uint32_t digest = 0;    // ExtendDigest over their events
   std::uint64_t log_cost = 0;  // of the log since the last base, as the learner counts it
+  bool has_base = false;       // a base of its chain was complete when it was sealed
+  mvcc::ClockDoubts doubts{};  // from all stamps of its chain so far
   // Of a base:
   std::string gap{};  // why the learner's previous chain ended
   std::string file_format{};

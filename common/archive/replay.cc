@@ -9,7 +9,6 @@
 
 #include "common/base/mutant.h"
 #include "common/base/printable.h"
-#include "common/mvcc/stamps/stamp_reader.h"
 
 namespace coppice::archive {
 namespace {
@@ -28,8 +27,9 @@ class ObjectQueue {
                                    ? std::launch::deferred
                                    : std::launch::async | std::launch::deferred;
     while (asked_ < count_ && reads_.size() <= workspace_.reads_ahead) {
-      reads_.push_back(
-          std::async(policy, ReadObject, std::ref(workspace_.target), name_at_(asked_++)));
+      // libstdc++ passes the arguments a second time to defer, so they must not be moved from.
+      const Name name = name_at_(asked_++);
+      reads_.push_back(std::async(policy, ReadObject, std::ref(workspace_.target), name));
     }
     StatusOr<Object> object = reads_.front().get();
     reads_.pop_front();
@@ -43,13 +43,6 @@ class ObjectQueue {
   std::size_t asked_ = 0;
   std::deque<std::future<StatusOr<Object>>> reads_;
 };
-
-// Returns the entries before the first stamp that is later than `time`.
-std::span<const EntryPtr> EntriesThrough(std::span<const EntryPtr> entries, Micros time) {
-  const auto later = std::ranges::find_if(
-      entries, [time](const EntryPtr& entry) { return mvcc::TimeOfStampEntry(*entry) > time; });
-  return {entries.begin(), later};
-}
 
 }  // namespace
 
@@ -68,7 +61,6 @@ StatusOr<std::unique_ptr<Replay>> Replay::Open(const Workspace& workspace, const
   if (replay->mark().applied != base.last || replay->mark().revision != base.revision) {
     return Damaged(base, "its store is at another entry than its name gives");
   }
-  replay->dated_ = base.revision;
   return replay;
 }
 
@@ -104,12 +96,11 @@ Status Replay::Run(std::span<const Name> segments, const Goal& goal, const Obser
   ObjectQueue queue(
       workspace_, [segments](std::size_t i) { return segments[i]; }, segments.size());
   for (const Name& name : segments) {
-    // The learner's clock decides, unless a stamp shows that this segment is needed.
+    // The very time of the last stamp can be restored without a later one.
     const bool optional = goal.time != 0 && goal.IsReachedBy(reached_) &&
-                          (name.time > goal.time || name.time <= reached_.time);
-    if (optional && name.time == 0 && name.revision > reached_.revision) break;
+                          (name.time > goal.time || name.revision == reached_.revision);
     const StatusOr<Object> segment = queue.Next();
-    if (optional && IsDamage(segment.status())) break;
+    if (optional && !segment.ok()) break;
     COPPICE_RETURN_IF_ERROR(segment.status());
     if (Contradict(last_, segment->header)) {
       return Damaged(name,
@@ -118,10 +109,28 @@ Status Replay::Run(std::span<const Name> segments, const Goal& goal, const Obser
     last_ = segment->header;
     COPPICE_ASSIGN_OR_RETURN(const bool whole, Apply(*segment, goal, observe));
     if (!whole) break;
-    reached_ = name;
-    if (last_.sealed <= goal.time) dated_ = mark().revision;
+    reached_ = Extend(reached_, name);
   }
-  return CheckGoal(goal);
+  if (goal.revision == 0 || mark().revision <= goal.revision) return OkStatus();
+  return MakeStatus(
+      StatusCode::kFailedPrecondition,
+      fmt::format("it was copied from etcd in one step with revision {}", mark().revision));
+}
+
+std::span<const EntryPtr> Replay::CutAt(std::span<const EntryPtr> entries, Micros time) {
+  std::size_t count = entries.size();
+  for (std::size_t i = 0; i < entries.size(); ++i) {
+    const mvcc::StampTime stamp = mvcc::StampTimeOf(*entries[i]);
+    evidence_.doubts.Add(stamp);
+    if (stamp.time == 0 || i > count) continue;
+    if (stamp.time > time) {
+      count = i;
+      evidence_.next = stamp;
+    } else if (!stamp.clamped) {
+      trusted_ = entries[i]->index();
+    }
+  }
+  return COPPICE_MUTANT(kExportWholeSegment) ? entries : entries.first(count);
 }
 
 StatusOr<bool> Replay::Apply(const Object& segment, const Goal& goal, const Observer& observe) {
@@ -131,15 +140,18 @@ StatusOr<bool> Replay::Apply(const Object& segment, const Goal& goal, const Obse
   const Index next = mark().applied + 1;
   COPPICE_CHECK(Index(name.number) <= next && next <= name.last + 1, "a route has no hole");
   std::span<const EntryPtr> left = std::span(*entries).subspan(next - Index(name.number));
-  if (goal.time != 0 && !COPPICE_MUTANT(kExportWholeSegment))
-    left = EntriesThrough(left, goal.time);
+  if (goal.time != 0) left = CutAt(left, goal.time);
   std::uint32_t digest = 0;
   while (!left.empty()) {
     // A client's command makes at most one revision.
     const Revision wanted = goal.revision == 0 ? INT64_MAX : goal.revision - mark().revision;
     if (wanted <= 0) return false;
-    const auto batch = left.first(std::min(left.size(), static_cast<std::size_t>(wanted)));
+    auto batch = left.first(std::min(left.size(), static_cast<std::size_t>(wanted)));
+    if (trusted_ > mark().applied) {
+      batch = batch.first(std::min<std::size_t>(batch.size(), trusted_ - mark().applied));
+    }
     COPPICE_ASSIGN_OR_RETURN(const mvcc::ApplyOutput out, machine_->ApplySome(batch));
+    if (out.applied == trusted_) evidence_.dated = mark().revision;
     left = left.subspan(out.applied + 1 - left.front()->index());
     for (const mvcc::EventBatchPtr& events : out.events) digest = ExtendDigest(digest, *events);
     if (!observe) continue;
@@ -158,20 +170,18 @@ StatusOr<mvcc::Stamp> Replay::LastStamp() {
   return stamps.From(mark().revision);
 }
 
-Status Replay::CheckGoal(const Goal& goal) {
-  const Revision revision = mark().revision;
-  if (goal.revision != 0 && revision > goal.revision) {
-    return MakeStatus(
-        StatusCode::kFailedPrecondition,
-        fmt::format("it was copied from etcd in one step with revision {}", revision));
-  }
-  if (goal.time == 0 || revision == dated_) return OkStatus();
-  COPPICE_ASSIGN_OR_RETURN(const mvcc::Stamp stamp, LastStamp());
-  if (stamp.time != 0) return OkStatus();
-  return MakeStatus(StatusCode::kFailedPrecondition,
-                    fmt::format("the writes around that time have no stamps; it is at one of the "
-                                "revisions {} to {}",
-                                dated_, revision));
+StatusOr<std::optional<mvcc::TimePosition>> Replay::Locate(Micros time,
+                                                           const mvcc::ClockDoubts& doubts) {
+  COPPICE_ASSIGN_OR_RETURN(auto stamps, mvcc::StampReader::Open(*store().engine()));
+  const Micros newest = stamps.newest().time;
+  // An empty store precedes every time, but without a stamp this cluster may not have existed yet.
+  const bool unborn = newest == 0 && mark().revision == 1;
+  if (unborn || (newest > time && !COPPICE_MUTANT(kExportWholeSegment))) return std::nullopt;
+  mvcc::LogEvidence evidence = evidence_;
+  evidence.doubts.Add(doubts);
+  if (evidence.next.time == 0 && newest == time) evidence.next = {time + 1};
+  COPPICE_ASSIGN_OR_RETURN(const mvcc::TimePosition position, stamps.Locate(time, evidence));
+  return position;
 }
 
 }  // namespace coppice::archive

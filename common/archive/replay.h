@@ -2,12 +2,13 @@
 
 #include <functional>
 #include <memory>
+#include <optional>
 #include <span>
 #include <string>
 
 #include "common/archive/catalog.h"
 #include "common/archive/target.h"
-#include "common/mvcc/stamps/stamp_row.h"
+#include "common/mvcc/stamps/stamp_reader.h"
 #include "common/process/host.h"
 #include "common/state/offline_machine.h"
 
@@ -33,8 +34,11 @@ class Replay {
   // Sees each batch that is applied. If it returns false, the replay ends.
   using Observer = std::function<StatusOr<bool>(const mvcc::ApplyOutput& batch)>;
   // Stops at the goal, if it is a time or a revision, or else after the last of `segments`. Fails
-  // with FailedPrecondition if the entries do not tell which state is the goal's.
+  // with FailedPrecondition if no entry ends at the revision. A later call may go on from there.
   Status Run(std::span<const Name> segments, const Goal& goal, const Observer& observe = {});
+  // After a Run to `time`, says whether the store is in that time's state. `doubts` are those of
+  // the later log. Returns nothing if the base is already later.
+  StatusOr<std::optional<mvcc::TimePosition>> Locate(Micros time, const mvcc::ClockDoubts& doubts);
 
   // The last object of which all was applied.
   const Name& reached() const { return reached_; }
@@ -51,13 +55,15 @@ class Replay {
   Status Download();
   // Returns false if it has stopped before the segment's end.
   StatusOr<bool> Apply(const Object& segment, const Goal& goal, const Observer& observe);
-  Status CheckGoal(const Goal& goal);
+  // Returns the entries before the first stamp that is later than `time`, and notes the evidence.
+  std::span<const EntryPtr> CutAt(std::span<const EntryPtr> entries, Micros time);
 
   const Workspace& workspace_;
   const Header base_;
   Header last_;  // that was read
   Name reached_;
-  Revision dated_ = 0;  // the revisions up to it are known to precede the goal's time
+  mvcc::LogEvidence evidence_;  // about the goal's time
+  Index trusted_;               // the last stamp entry up to that time that is not clamped
   std::unique_ptr<state::OfflineMachine> machine_;
 };
 

@@ -19,8 +19,9 @@ Status Collect(const Status& status, std::vector<Status>& damage) {
   return OkStatus();
 }
 
-void NoteReached(const Name& name, Restoration& out) {
-  if (!out.furthest || EndTimeOf(name) > EndTimeOf(*out.furthest)) out.furthest = name;
+// Whether other objects of the same target are likely to fail too.
+bool IsOutage(const Status& status) {
+  return absl::IsUnavailable(status) || absl::IsResourceExhausted(status);
 }
 
 // Best first. A base at the goal's revision comes last, because it may have later changes to
@@ -39,24 +40,83 @@ std::vector<Name> BasesFor(const History& history, const Goal& goal) {
   return bases;
 }
 
-// Returns true if an earlier base of the same chain may do better.
-StatusOr<bool> RestoreFrom(const Workspace& workspace, const Name& base, const Goal& goal,
-                           Restoration& out) {
-  COPPICE_ASSIGN_OR_RETURN(const Route route, FindRoute(workspace.target, base, goal));
-  if (!goal.IsReachedBy(route.end()) && !COPPICE_MUTANT(kExportPastEnd)) {
-    NoteReached(route.end(), out);
-    COPPICE_RETURN_IF_ERROR(Collect(route.hole, out.damage));
-    return false;
+// Attempts tries one base after another, for one goal.
+class Attempts {
+ public:
+  Attempts(const Workspace& workspace, const History& history, const Goal& goal)
+      : workspace_(workspace), goal_(goal), bases_(BasesFor(history, goal)) {
+    for (const Chain& chain : history.chains) doubts_.Add(chain.newest.doubts);
   }
-  StatusOr<std::unique_ptr<Replay>> replay = Replay::Open(workspace, base);
-  COPPICE_RETURN_IF_ERROR(Collect(replay.status(), out.damage));
-  if (!replay.ok()) return true;
-  const Status ran = (*replay)->Run(route.segments, goal);
-  COPPICE_RETURN_IF_ERROR(Collect(ran, out.damage));
-  NoteReached((*replay)->reached(), out);
-  if (ran.ok()) out.replay = *std::move(replay);
-  return false;
-}
+
+  StatusOr<Restoration> Run() {
+    for (const Name& base : bases_) {
+      if (exhausted_.contains(base.chain) && base.revision != goal_.revision) continue;
+      const Status failed = Collect(Try(base), out_.damage);
+      if (!refusal_.ok()) return refusal_;
+      if (out_.replay != nullptr) return std::move(out_);
+      if (!failed.ok()) out_.unreadable.push_back(failed);
+      if (IsOutage(failed)) exhausted_.insert(base.chain);
+    }
+    if (!out_.unreadable.empty()) return out_.unreadable.front();
+    return std::move(out_);
+  }
+
+ private:
+  Status Try(const Name& base) {
+    COPPICE_ASSIGN_OR_RETURN(const Route route, FindRoute(workspace_.target, base, goal_));
+    if (!goal_.IsReachedBy(route.reach()) && !COPPICE_MUTANT(kExportPastEnd)) {
+      EndAt(route.reach());
+      // A base without a stamp may follow the time, and then an earlier one reaches it.
+      if (goal_.time != 0 && StampedTimeOf(route.reach()) == 0 && route.segments.empty()) {
+        exhausted_.erase(base.chain);
+      }
+      return route.hole;
+    }
+    COPPICE_ASSIGN_OR_RETURN(std::unique_ptr<Replay> replay, Replay::Open(workspace_, base));
+    if (const Status ran = replay->Run(route.segments, goal_); !ran.ok()) {
+      EndAt(replay->reached());
+      return ran;
+    }
+    if (goal_.time != 0) return Judge(std::move(replay));
+    out_.replay = std::move(replay);
+    return OkStatus();
+  }
+
+  // The names have only suggested that the replay is at the time.
+  Status Judge(std::unique_ptr<Replay> replay) {
+    COPPICE_ASSIGN_OR_RETURN(auto position, replay->Locate(goal_.time, doubts_));
+    if (!position) return OkStatus();
+    if (position->kind == mvcc::TimePosition::Kind::kFinal || goal_.inexact) {
+      out_.revision_min = position->revision;
+      out_.replay = std::move(replay);
+    } else if (position->kind == mvcc::TimePosition::Kind::kOpen) {
+      EndAt(replay->reached());
+    } else {
+      if (position->stamp_max > goal_.time) {
+        COPPICE_ASSIGN_OR_RETURN(
+            const Route route,
+            FindRoute(workspace_.target, replay->base().name, {.time = position->stamp_max}));
+        position->revision_max = route.end().revision;
+      }
+      refusal_ = MakeStatus(StatusCode::kFailedPrecondition, mvcc::WhyUnknown(*position));
+    }
+    return OkStatus();
+  }
+
+  // An earlier base of that chain would get no further.
+  void EndAt(const Name& end) {
+    exhausted_.insert(end.chain);
+    if (!out_.furthest || end.last > out_.furthest->last) out_.furthest = end;
+  }
+
+  const Workspace& workspace_;
+  const Goal goal_;
+  const std::vector<Name> bases_;
+  mvcc::ClockDoubts doubts_;
+  std::set<std::string> exhausted_;  // chains
+  Status refusal_;                   // which no other base would change
+  Restoration out_;
+};
 
 // A compaction since the base may have removed what its hash covers.
 Status CompareHash(Replay& replay, const Header& base, std::string_view what, Verification& out) {
@@ -84,39 +144,45 @@ Status VerifyFrom(const Workspace& workspace, const Chain& chain, std::size_t ba
   COPPICE_RETURN_IF_ERROR(replay->Run(route.segments, {}));
   out.segments += route.segments.size();
   if (!route.hole.ok() || base + 1 == chain.bases.size()) return route.hole;
-  COPPICE_ASSIGN_OR_RETURN(const Object next, ReadObject(workspace.target, chain.bases[base + 1]));
-  return CompareHash(*replay, next.header, "the log replayed up to it", out);
+  // The next base's own turn reports why it cannot be read.
+  const StatusOr<Object> next = ReadObject(workspace.target, chain.bases[base + 1]);
+  if (!next.ok()) return OkStatus();
+  return CompareHash(*replay, next->header, "the log replayed up to it", out);
 }
 
 }  // namespace
 
 bool Spans(const History& history, const Goal& goal) {
   return std::ranges::any_of(history.chains, [&goal](const Chain& chain) {
-    return goal.MayStartAt(chain.bases.front()) &&
-           (goal.IsReachedBy(chain.end) || goal.IsReachedBy(chain.bases.back()));
+    const bool begun = goal.time != 0 ? chain.first_stamp != 0 && chain.first_stamp <= goal.time
+                                      : goal.MayStartAt(chain.bases.front());
+    return begun && (goal.IsReachedBy(chain.end) || goal.IsReachedBy(chain.bases.back()));
   });
 }
 
 StatusOr<Restoration> Restore(const Workspace& workspace, const History& history, Goal goal) {
   if (goal.time == 0 && goal.revision == 0) {
-    for (const Chain& chain : history.chains) goal.index = std::max(goal.index, chain.end.last);
+    COPPICE_ASSIGN_OR_RETURN(const auto logs, FindLogsWithoutBase(workspace.target));
+    for (const BaselessLog& log : logs) {
+      if (log.Continues(history)) {
+        return Restoration{.damage = {log.Damage()}, .furthest = EndOf(history)};
+      }
+    }
+    goal.index = EndOf(history).last;
   }
-  Restoration out;
-  std::set<std::string> exhausted;
-  for (const Name& base : BasesFor(history, goal)) {
-    if (exhausted.contains(base.chain) && base.revision != goal.revision) continue;
-    COPPICE_ASSIGN_OR_RETURN(const bool try_earlier, RestoreFrom(workspace, base, goal, out));
-    if (out.replay != nullptr) break;
-    if (!try_earlier) exhausted.insert(base.chain);
-  }
-  return out;
+  return Attempts(workspace, history, goal).Run();
 }
 
 Status Verify(const Workspace& workspace, const Chain& chain, Verification& out) {
+  Status unreadable;
   for (std::size_t base = 0; base < chain.bases.size(); ++base) {
-    COPPICE_RETURN_IF_ERROR(Collect(VerifyFrom(workspace, chain, base, out), out.damage));
+    const Status verified = VerifyFrom(workspace, chain, base, out);
+    if (verified.ok()) continue;
+    if (IsOutage(verified)) return verified;
+    COPPICE_ASSIGN_OR_RETURN(const bool pruned, IsPruned(workspace.target, chain.bases[base]));
+    if (!pruned) unreadable.Update(Collect(verified, out.damage));
   }
-  return OkStatus();
+  return unreadable;
 }
 
 }  // namespace coppice::archive

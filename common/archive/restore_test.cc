@@ -25,6 +25,11 @@ class RestoreTest : public testing::Test, protected TestArchive {
     change(object.header);
     ASSERT_TRUE(target.Put(name, EncodeObject(object.header, object.body())).ok());
   }
+  std::string Refusal(Micros time) {
+    const Status status = Restore(workspace, Histories()[0], {.time = time}).status();
+    EXPECT_TRUE(absl::IsFailedPrecondition(status));
+    return std::string(MessageOf(status));
+  }
   std::vector<Status> Damage() {
     Verification found;
     for (const History& history : Histories()) {
@@ -48,12 +53,50 @@ TEST_F(RestoreTest, StopsAtTheLastWriteThroughATime) {
   EXPECT_TRUE(Damage().empty());
 }
 
-TEST_F(RestoreTest, RefusesATimeThatTheLearnerHasNotConfirmed) {
+TEST_F(RestoreTest, RefusesATimeThatTheVotersHaveNotConfirmed) {
+  learner_.Seal(9000);
   EXPECT_EQ(RevisionAt({.time = 450}), 0);
-  EXPECT_EQ(Export({.time = 450}).furthest, names_[4]);
-  learner_.Seal(460);
+  EXPECT_EQ(Export({.time = 450}).furthest->time, 400);
+  EXPECT_EQ(EndTimeOf(ReadCoverage(target, Histories()[0])->stretches.back().last), 400);
+  learner_.Confirm(460);
+  learner_.Seal();
   EXPECT_EQ(RevisionAt({.time = 450}), 5);
   EXPECT_EQ(RevisionAt({.revision = 6}), 0);
+}
+
+TEST_F(RestoreTest, IgnoresTheClockOfALearnerThatHasStopped) {
+  learner_.Seal(9000);
+  TestLearner other(*this, "l2");
+  for (const Micros time : {100, 200, 300}) other.Put(time);
+  other.BeginChain();
+  other.Base();
+  for (const Micros time : {400, 500, 600}) other.PutAndSeal(time);
+  learner_.Base();
+  EXPECT_EQ(RevisionAt({.time = 550}), 6);
+}
+
+TEST_F(RestoreTest, RefusesATimeNextToAClampedStamp) {
+  for (int i = 0; i < 2; ++i) learner_.WriteStamped(mvcc::PutOp{.key = "k"}, {400, 90, true});
+  learner_.PutAndSeal(700);
+  learner_.PutAndSeal(800);
+  EXPECT_EQ(Refusal(500), "a stamp next to it is clamped; it is at one of the revisions 5 to 7");
+  EXPECT_EQ(Export({.time = 500, .inexact = true}).revision_min, 5);
+  EXPECT_EQ(RevisionAt({.time = 750}), 8);
+}
+
+TEST_F(RestoreTest, RefusesATimeBeforeAStampThatTheClocksLaterContradict) {
+  constexpr Micros kAhead = 60 * kSecond;
+  learner_.PutAndSeal(kAhead);
+  learner_.WriteStamped(mvcc::PutOp{.key = "k"}, {kAhead, kAhead - 600, true});
+  learner_.Seal();
+  learner_.PutAndSeal(kAhead + 1);
+  EXPECT_EQ(Refusal(700),
+            "the next stamp was ahead of the voters' clocks; it is at one of the revisions 5 to 8");
+  EXPECT_EQ(RevisionAt({.time = 350}), 4);
+}
+
+TEST_F(RestoreTest, RefusesATimeBeforeTheClustersFirstStamp) {
+  EXPECT_EQ(RevisionAt({.time = 99}), 0);
 }
 
 TEST_F(RestoreTest, TrustsAStampMoreThanTheLearnersClock) {
@@ -76,14 +119,14 @@ TEST_F(RestoreTest, ExpiresALeaseThatWasGrantedBeforeTheBase) {
 
 TEST_F(RestoreTest, RefusesATimeAmongWritesWithoutStamps) {
   learner_.Write(mvcc::PutOp{.key = "unstamped"}, 0);
-  learner_.Seal(600);
-  learner_.Seal(700);
-  EXPECT_TRUE(
-      absl::IsFailedPrecondition(Restore(workspace, Histories()[0], {.time = 500}).status()));
+  learner_.Confirm(600);
+  learner_.Confirm(700);
+  learner_.Seal();
+  EXPECT_EQ(Refusal(500), "writes around it have no stamps; it is at one of the revisions 5 to 6");
   EXPECT_EQ(RevisionAt({.time = 650}), 6);
 }
 
-TEST(Restore, GoesByTheLearnersClockIfNoWriteHasAStamp) {
+TEST(Restore, DoesNotGoByTheLearnersClockIfNoWriteHasAStamp) {
   TestArchive archive;
   TestLearner learner(archive, "l1");
   learner.Base();
@@ -92,7 +135,8 @@ TEST(Restore, GoesByTheLearnersClockIfNoWriteHasAStamp) {
     learner.Seal(time);
     learner.Seal(time + 100);
   }
-  EXPECT_EQ(archive.RevisionAt({.time = 150}), 2);
+  EXPECT_EQ(archive.RevisionAt({.time = 150}), 0);
+  EXPECT_EQ(archive.RevisionAt({}), 3);
 }
 
 TEST_F(RestoreTest, NamesAMissingSegmentAndDoesNotCrossIt) {
@@ -161,20 +205,93 @@ TEST_F(RestoreTest, ReportsAGapWithItsReason) {
   EXPECT_EQ(coverage.stretches[1].why_after_gap, "why");
 }
 
-TEST_F(RestoreTest, FindsTheLogOfChainsWithoutABase) {
-  learner_.BeginChain();
-  const Name only_base = learner_.Base();
-  learner_.PutAndSeal(500);
-  const Name second_end = learner_.PutAndSeal(600);
+TEST_F(RestoreTest, DoesNotHideAGapBehindALearnersClock) {
+  learner_.Seal(9000);
+  learner_.Put(500);
   learner_.BeginChain();
   learner_.Base();
-  learner_.PutAndSeal(700);
+  EXPECT_EQ(ReadCoverage(target, Histories()[0])->stretches.size(), 2U);
+}
+
+TEST_F(RestoreTest, TheLastMomentIsLostWithItsBaseButNotBeforeThatIsWritten) {
   learner_.BeginChain();
-  learner_.Seal(900);  // without entries
-  EXPECT_EQ(*FindLogsWithoutBase(target), std::vector<Name>());
-  const Name unfinished_end = learner_.PutAndSeal(1000);
-  ASSERT_TRUE(target.Delete(only_base).ok());
-  EXPECT_EQ(*FindLogsWithoutBase(target), (std::vector{second_end, unfinished_end}));
+  learner_.PutAndSeal(500);
+  EXPECT_EQ(FindLogsWithoutBase(target)->size(), 1U);
+  EXPECT_EQ(RevisionAt({}), 5);
+  const Name base = learner_.Base();
+  learner_.Seal(550);
+  EXPECT_TRUE(FindLogsWithoutBase(target)->empty());
+  ASSERT_TRUE(target.Delete(base).ok());
+  const Restoration restored = Export({});
+  EXPECT_EQ(restored.replay, nullptr);
+  EXPECT_EQ(restored.damage.size(), 1U);
+  EXPECT_EQ(restored.furthest, names_[4]);
+  learner_.BeginChain();
+  learner_.Base();
+  EXPECT_EQ(RevisionAt({}), 6);
+}
+
+TEST_F(RestoreTest, WhatRetentionDeletesMeanwhileIsNoDamage) {
+  learner_.Base();
+  learner_.PutAndSeal(500);
+  const History history = Histories()[0];
+  for (const Name& name : {names_[0], names_[0].Part(0), names_[1]}) {
+    ASSERT_TRUE(target.Delete(name).ok());
+  }
+  Verification found;
+  EXPECT_TRUE(Verify(workspace, history.chains[0], found).ok());
+  EXPECT_TRUE(found.damage.empty());
+  EXPECT_EQ(found.bases, 1U);
+  EXPECT_TRUE(ReadCoverage(target, history)->missing.empty());
+}
+
+// WatchedTarget counts listings, and refuses to read the objects with a prefix.
+class WatchedTarget final : public Target {
+ public:
+  WatchedTarget(Target& target, std::string cold) : target_(target), cold_(std::move(cold)) {}
+  Status Put(const Name& name, std::string_view bytes) override { return target_.Put(name, bytes); }
+  Status Delete(const Name& name) override { return target_.Delete(name); }
+  StatusOr<std::string> Get(const Name& name) override {
+    if (!name.ToString().starts_with(cold_)) return target_.Get(name);
+    return MakeStatus(StatusCode::kFailedPrecondition, "cold");
+  }
+  Status List(const std::string& folder, const std::string& after, const Visit& visit) override {
+    ++listings;
+    return target_.List(folder, after, visit);
+  }
+
+  int listings = 0;
+
+ private:
+  Target& target_;
+  const std::string cold_;
+};
+
+TEST_F(RestoreTest, CoverageListsAChainTwiceHoweverManyBasesItHas) {
+  for (Micros time = 500; time < 520; ++time) {
+    learner_.PutAndSeal(time);
+    learner_.Base();
+  }
+  WatchedTarget watched(target, "none");
+  EXPECT_EQ(ReadCoverage(watched, Histories()[0])->stretches.size(), 1U);
+  EXPECT_EQ(watched.listings, 2);
+}
+
+TEST_F(RestoreTest, UsesAnotherCopyOfWhatCannotBeRead) {
+  TestLearner other(*this, "l2");
+  WriteFour(other);
+  for (const char* const cold : {"part/l1", "log/l1", "part/l2", "log/l2", "base/l2"}) {
+    WatchedTarget watched(target, cold);
+    const Workspace through{watched, workspace.storage, workspace.directory};
+    const History history = ReadHistories(watched).value().at(0);
+    EXPECT_EQ(Restore(through, history, {}).value().replay->mark().revision, 5) << cold;
+  }
+  WatchedTarget watched(target, "part/");
+  const Workspace through{watched, workspace.storage, workspace.directory};
+  EXPECT_EQ(MessageOf(Restore(through, Histories()[0], {}).status()), "cold");
+  Verification found;
+  EXPECT_EQ(MessageOf(Verify(through, Histories()[0].chains[0], found)), "cold");
+  EXPECT_TRUE(found.damage.empty());
 }
 
 TEST_F(RestoreTest, EndsAStretchNoEarlierThanItBegins) {

@@ -1,6 +1,7 @@
 coppice_library(mvcc_types
   SOURCES types/key_range.cc types/ops.cc attach_codec.cc command_codec.cc types/waiting_watchers.cc
-          types/event_memory.cc types/stamp_entry.cc stamps/stamp_row.cc
+          types/event_memory.cc types/stamp_entry.cc stamps/clock_doubts.cc
+          stamps/stamp_row.cc
   DEPS base)
 
 coppice_library(mvcc

@@ -61,7 +61,7 @@ IoNode::IoNode(io::Loop& loop, const Options& options, mvcc::Store& store, CoreP
       downgrade_(loop, state_, core),
       read_leases_(state_),
       key_usage_(state_),
-      stamps_(state_),
+      stamps_(state_, options.host),
       sender_(loop, options.host, state_, options.tuning.state_part_bytes),
       backups_(loop, options.host, state_),
       hashes_(loop, options.host, state_) {

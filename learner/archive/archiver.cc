@@ -72,6 +72,7 @@ void Archiver::Start() {
 
 void Archiver::Resumed(Micros base_time) {
   if (!std::exchange(unchecked_, false) || base_time == 0) return;
+  recorder_->BaseWritten();
   const Recorder::Moment moment = Now();
   schedule_.HasBase(moment.now - std::max<Micros>(moment.wall - base_time, 0));
   prunes_ = true;
@@ -99,6 +100,9 @@ void Archiver::Tick() {
   if (recorder_ && recorder_->resuming()) EndForeignChain();
   if (recorder_ && tier_.core().applied() > recorder_->last()) EndSkippedChain();
   if (!recorder_ && MayBeginChain()) BeginChain();
+  if (recorder_ && tier_.core().gate().fresh_as_of() != 0) {
+    confirmer_.Step(now, recorder_->revision());
+  }
   if (now >= next_seal_) {
     next_seal_ = now + options_.interval;
     Seal();
@@ -231,6 +235,7 @@ void Archiver::BaseEnded(const StatusOr<archive::Name>& base) {
     return;
   }
   COPPICE_LOG(kInfo, "archived a base at revision {}", base->revision);
+  if (recorder_ && recorder_->chain() == base->chain) recorder_->BaseWritten();
   bases_.Add();
   prunes_ = true;
 }

@@ -12,6 +12,7 @@
 #include "learner/archive/options.h"
 #include "learner/archive/recorder.h"
 #include "learner/archive/shipper.h"
+#include "learner/archive/time_confirmer.h"
 
 namespace coppice::learner {
 
@@ -69,6 +70,7 @@ class Archiver {
   std::optional<Recorder> recorder_;  // none during a gap
   bool unchecked_ = false;  // its chain is the earlier process's, and the target is not checked yet
   std::string gap_;         // why the last chain ended
+  TimeConfirmer confirmer_{tier_};
   BaseSchedule schedule_{options_.base_interval};
   int snapshots_without_space_ = 0;  // at the last tick
   bool prunes_ = false;              // retention is to run

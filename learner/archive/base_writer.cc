@@ -34,7 +34,8 @@ struct BaseWriter::Work {
     archive::Name& name = header.name;
     name.last = mark.applied;
     name.revision = mark.revision;
-    name.through = std::clamp(clock.UnixMicros(), stamps.newest().time, mvcc::kStampTimeMax);
+    name.through =
+        std::min(std::max(clock.UnixMicros(), stamps.newest().time + 1), mvcc::kStampTimeMax);
     name.time = last.revision == mark.revision ? stamps.newest().time : name.through;
     header.file_format = engine->FileFormat();
     header.files = checkpoint->files();

@@ -35,9 +35,11 @@ bool Recorder::Add(std::span<const EntryPtr> entries, const mvcc::ApplyOutput& o
   name.revision = std::max(name.revision, out.loaded);
   for (const EntryPtr& entry : entries) {
     bytes_ += entry->record().size();
-    const Micros time = mvcc::TimeOfStampEntry(*entry);
-    name.time = std::max(name.time, time);
-    has_stamp_ = has_stamp_ || time != 0;
+    const mvcc::StampTime stamp = mvcc::StampTimeOf(*entry);
+    if (stamp.time == 0) continue;
+    name.time = std::max(name.time, stamp.time);
+    next_.doubts.Add(stamp);
+    has_stamp_ = true;
   }
   entries_.insert(entries_.end(), entries.begin(), entries.end());
   name.last = entries.back()->index();
@@ -49,20 +51,24 @@ bool Recorder::Contradicts(const archive::Header& own) const {
   return archive::Contradict(next_, own) && !COPPICE_MUTANT(kResumeAnyChain);
 }
 
+void Recorder::BaseWritten() {
+  if (!std::exchange(next_.has_base, true)) empty_due_ = 0;
+}
+
 std::optional<Segment> Recorder::Seal(const Moment& moment) {
   archive::Name& name = next_.name;
   const bool confirmed = moment.fresh_as_of != 0 && moment.own.lineage.last.index == name.last;
   const Micros confirmed_wall = confirmed ? moment.wall - (moment.now - moment.fresh_as_of) : 0;
   const Micros through = std::clamp(confirmed_wall, name.time, mvcc::kStampTimeMax);
   if (empty()) {
-    if (!confirmed || moment.fresh_as_of < empty_due_ || through <= name.through)
+    if (!confirmed || moment.fresh_as_of < empty_due_ || name.through == mvcc::kStampTimeMax) {
       return std::nullopt;
-    name.through = through;
-    empty_due_ = moment.now + kIdleInterval;
+    }
+    name.through = std::max(through, name.through + 1);  // names are unique, whatever the clock
   } else {
     name.through = has_stamp_ ? name.time : through;  // a stamp is better than the own clock
-    empty_due_ = moment.now;
   }
+  empty_due_ = moment.now + kIdleInterval;
   next_.lineage = moment.own.lineage;
   next_.lineage.last = {name.last, term_};
   next_.sealed = moment.wall;

@@ -22,7 +22,7 @@ struct Segment {
 class Recorder {
  public:
   static constexpr std::size_t kSegmentBytes = 4U << 20;
-  static constexpr Micros kIdleInterval = 60 * kSecond;
+  static constexpr Micros kIdleInterval = 90 * kSecond;  // longer than TimeConfirmer's
 
   // Moment is what the learner knows now.
   struct Moment {
@@ -42,8 +42,10 @@ class Recorder {
   bool Add(std::span<const EntryPtr> entries, const mvcc::ApplyOutput& out);
   // Whether the learner now follows another history. While resuming, ask this before each Add.
   bool Contradicts(const archive::Header& own) const;
-  // Returns a segment if there are entries. Otherwise it returns an empty one, which extends the
-  // time that can be restored, soon after the last write and then every kIdleInterval.
+  // Notes that a base of this chain is complete, so that readers can tell if it is lost.
+  void BaseWritten();
+  // Returns a segment if there are entries. Otherwise it returns an empty one, as a heartbeat: at
+  // first, after the chain's first base, and after kIdleInterval without a segment.
   std::optional<Segment> Seal(const Moment& moment);
 
   const std::string& chain() const { return next_.name.chain; }

@@ -46,15 +46,26 @@ TEST_F(RecorderTest, LinksContiguousSegments) {
   EXPECT_EQ(recorder_.Seal(At(2, 13))->header.previous, first.header.name.ToString());
 }
 
-TEST_F(RecorderTest, ConfirmsTheLastWriteOnceAndThenEveryMinute) {
+TEST_F(RecorderTest, SealsAnEmptySegmentAfterTheFirstBaseAndWhenIdle) {
   ASSERT_TRUE(Add(recorder_, 11, 11));
-  ASSERT_TRUE(recorder_.Seal(At(kSecond, 11)));
-  Recorder::Moment cut_off = At(2 * kSecond, 11);
-  cut_off.fresh_as_of = kSecond - 1;
-  EXPECT_FALSE(recorder_.Seal(cut_off));
-  EXPECT_EQ(recorder_.Seal(At(2 * kSecond, 11))->header.name.through, kRecorderWall + 2 * kSecond);
-  EXPECT_FALSE(recorder_.Seal(At(61 * kSecond, 11)));
-  EXPECT_TRUE(recorder_.Seal(At(62 * kSecond, 11)));
+  EXPECT_FALSE(recorder_.Seal(At(kSecond, 11))->header.has_base);
+  EXPECT_FALSE(recorder_.Seal(At(2 * kSecond, 11)));
+  recorder_.BaseWritten();
+  const Segment empty = *recorder_.Seal(At(3 * kSecond, 11));
+  EXPECT_TRUE(empty.header.has_base);
+  EXPECT_EQ(empty.header.name.time, 11);
+  recorder_.BaseWritten();
+  EXPECT_FALSE(recorder_.Seal(At(2 * kSecond + Recorder::kIdleInterval, 11)));
+  EXPECT_TRUE(recorder_.Seal(At(3 * kSecond + Recorder::kIdleInterval, 11)));
+}
+
+TEST_F(RecorderTest, KeepsTheDoubtsOfItsChainInEachHeader) {
+  const std::vector raised{Entry::Make(Term(1), Index(11), RecordKind::kRegistry,
+                                       mvcc::BeginStampEntry({9 * kSecond, 5 * kSecond, true}))};
+  ASSERT_TRUE(recorder_.Add(raised, {}));
+  Recorder resumed(recorder_.Seal(At(1, 11))->header);
+  ASSERT_TRUE(Add(resumed, 12, 12));
+  EXPECT_EQ(resumed.Seal(At(2, 12))->header.doubts.EndOf(5 * kSecond), 9 * kSecond);
 }
 
 TEST_F(RecorderTest, ResumesWithinABatch) {

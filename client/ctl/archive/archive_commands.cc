@@ -17,6 +17,11 @@
 namespace coppice::ctl {
 namespace {
 
+Failure Damage(std::string verdict, const std::vector<std::string>& causes) {
+  for (const std::string& cause : causes) verdict += ": " + cause;
+  return Error(verdict);
+}
+
 // ArchiveCommand is a command whose first argument is an archive's URL.
 class ArchiveCommand : public Command {
  public:
@@ -47,7 +52,8 @@ class ArchiveStatusCommand final : public ArchiveCommand {
   Outcome Run(Context& context, const std::vector<std::string>& arguments) override {
     if (Outcome failed = RequireSimpleOrJson(context.options)) return failed;
     if (Outcome failed = Open(arguments)) return failed;
-    if (Outcome failed = archive().WarnOfLogsWithoutBase()) return failed;
+    std::vector<std::string> lost;
+    if (Outcome failed = archive().CheckLogsWithoutBase(lost)) return failed;
     bool whole = true;
     for (const archive::History& history : archive().histories()) {
       const auto coverage = archive::ReadCoverage(archive().target(), history);
@@ -55,7 +61,7 @@ class ArchiveStatusCommand final : public ArchiveCommand {
       (context.options.write_out == "json" ? PrintJson : PrintText)(history, *coverage);
       whole = whole && coverage->missing.empty();
     }
-    return whole ? Outcome() : Error("objects are missing");
+    return whole && lost.empty() ? Outcome() : Damage("objects are missing", lost);
   }
 
  private:
@@ -122,10 +128,7 @@ class ArchiveExportCommand final : public ArchiveCommand {
       return wants_last || archive::Spans(each, goal_);
     };
     if (Outcome failed = archive().Choose(fits, history)) return failed;
-    if (wants_last) {
-      const Micros end = archive::EndTimeOf(EndOf(*history));
-      if (Outcome failed = archive().WarnOfLogsWithoutBase(end)) return failed;
-    }
+    if (Outcome failed = wants_last ? RequireLast(*history) : Outcome()) return failed;
     // The file is created first, so that a wrong path fails before the replay.
     const std::string path = to_stdout_ ? "standard output" : arguments.back();
     const Status saved =
@@ -146,14 +149,24 @@ class ArchiveExportCommand final : public ArchiveCommand {
     return as_of_.empty() ? Outcome() : ReadTime(as_of_, goal_.time);
   }
 
+  // An older state must not pass for the last one.
+  Outcome RequireLast(const archive::History& history) {
+    std::vector<std::string> lost;
+    if (Outcome failed = archive().CheckLogsWithoutBase(lost, &history)) return failed;
+    if (!lost.empty()) return Damage("cannot restore the last moment", lost);
+    return archive().RequireNewest(history);
+  }
+
   Status Export(const archive::History& history, const BackupSink& add) {
     COPPICE_ASSIGN_OR_RETURN(const archive::Workspace* const workspace, archive().MakeWorkspace());
     const StatusOr<archive::Restoration> restored = archive::Restore(*workspace, history, goal_);
     archive().ClearProgress();
     if (!restored.ok()) return Annotate(restored.status(), "cannot restore " + GoalText());
     if (restored->replay == nullptr) return WhyNot(history, *restored);
-    for (const Status& damage : restored->damage) {
-      fmt::print(stderr, "Warning: {}; another copy was used\n", MessageOf(damage));
+    for (const auto* errors : {&restored->damage, &restored->unreadable}) {
+      for (const Status& error : *errors) {
+        fmt::print(stderr, "Warning: {}; another copy was used\n", MessageOf(error));
+      }
     }
     mvcc::Store& store = restored->replay->store();
     COPPICE_ASSIGN_OR_RETURN(const StoppedNode node,
@@ -175,10 +188,10 @@ class ArchiveExportCommand final : public ArchiveCommand {
     std::string text = "cannot restore " + GoalText();
     for (const Status& damage : restored.damage) text += fmt::format(": {}", MessageOf(damage));
     if (restored.damage.empty() && !restored.furthest) {
-      text += ": the archive begins at " + EndText(history.chains.front().bases.front());
+      text += ": the archive begins at " + EndText(BeginOf(history));
     } else if (restored.furthest) {
       if (restored.damage.empty()) text += ": the archive ends, or has a gap, before it";
-      text += ". The last time before it that can be restored is " + EndText(*restored.furthest);
+      text += ". " + LastTimeText(*restored.furthest);
       if (restored.damage.empty()) text += "; without --as-of and --rev, you get the last state";
     } else {
       text += ". No earlier time can be restored";
@@ -201,24 +214,29 @@ class ArchiveVerifyCommand final : public ArchiveCommand {
 
   Outcome Run(Context& /*context*/, const std::vector<std::string>& arguments) override {
     if (Outcome failed = Open(arguments)) return failed;
-    if (Outcome failed = archive().WarnOfLogsWithoutBase()) return failed;
+    std::vector<std::string> lost;
+    if (Outcome failed = archive().CheckLogsWithoutBase(lost)) return failed;
     const StatusOr<const archive::Workspace*> workspace = archive().MakeWorkspace();
     if (!workspace.ok()) return ErrorOf(workspace.status());
-    bool intact = true;
+    bool damaged = !lost.empty();
+    Status unverified;
     for (const archive::History& history : archive().histories()) {
       archive::Verification found;
+      Status failed;
       for (const archive::Chain& chain : history.chains) {
-        const Status verified = archive::Verify(**workspace, chain, found);
+        failed.Update(archive::Verify(**workspace, chain, found));
         archive().ClearProgress();
-        if (!verified.ok()) return ErrorOf(verified);
       }
+      const char* verdict = failed.ok() && lost.empty() ? "intact" : "incomplete";
+      if (!found.damage.empty()) verdict = "damaged";
       fmt::print("{}: {}; bases: {}, segments: {}, store hashes: {}\n", HistoryTitle(history),
-                 found.damage.empty() ? "intact" : "damaged", found.bases, found.segments,
-                 found.hashes);
+                 verdict, found.bases, found.segments, found.hashes);
       for (const Status& damage : found.damage) fmt::print("  {}\n", MessageOf(damage));
-      intact = intact && found.damage.empty();
+      damaged = damaged || !found.damage.empty();
+      unverified.Update(failed);
     }
-    return intact ? Outcome() : Error("the archive is damaged");
+    if (damaged) return Damage("the archive is damaged", lost);
+    return unverified.ok() ? Outcome() : ErrorOf(Annotate(unverified, "cannot verify all of it"));
   }
 };
 

@@ -5,6 +5,7 @@
 #include <algorithm>
 #include <cstdio>
 #include <cstdlib>
+#include <memory>
 #include <utility>
 #include <vector>
 
@@ -34,12 +35,13 @@ class ArchiveLister {
     COPPICE_ASSIGN_OR_RETURN(const archive::Workspace* const workspace, archive_.MakeWorkspace());
     std::vector<Start> starts;
     for (const archive::Chain& chain : history.chains) {
-      for (const archive::Name& base : chain.bases) {
-        starts.push_back({base, chain.end.revision});
-        if (base.time <= since_) done_ = std::max(done_, base.revision);
-      }
+      for (const archive::Name& base : chain.bases) starts.push_back({base, chain.end.revision});
     }
-    Status damage;  // that has stopped the list at `done_`
+    Status damage;  // or another error, that has stopped the list at `done_`
+    if (since_ != 0) {
+      COPPICE_ASSIGN_OR_RETURN(const auto replay, SkipToTime(*workspace, history));
+      if (replay != nullptr) damage = Continue(*workspace, *replay);
+    }
     while (more_) {
       std::erase_if(starts, [this](const Start& start) { return start.chain_end <= done_; });
       // The last base that leaves nothing out, or else the one that leaves out least.
@@ -51,7 +53,9 @@ class ArchiveLister {
       starts.erase(best);
       const Revision before = done_;
       const Status listed = ListFrom(*workspace, base);
-      if (!listed.ok() && !archive::IsDamage(listed)) return listed;
+      if (absl::IsUnavailable(listed) || absl::IsResourceExhausted(listed)) {
+        std::erase_if(starts, [&base](const Start& each) { return each.base.chain == base.chain; });
+      }
       if (done_ > before || !listed.ok()) damage = listed;
     }
     return OkStatus();
@@ -66,6 +70,36 @@ class ArchiveLister {
     Revision chain_end = 0;
   };
 
+  // Sets `done_` to a revision that all changes after `since_` follow. Returns the replay that has
+  // found it, if that can go on from there.
+  StatusOr<std::unique_ptr<archive::Replay>> SkipToTime(const archive::Workspace& workspace,
+                                                        const archive::History& history) {
+    archive::Goal goal{.time = since_, .inexact = true};
+    COPPICE_ASSIGN_OR_RETURN(auto restored, archive::Restore(workspace, history, goal));
+    if (restored.replay == nullptr && restored.furthest) {
+      goal.time = std::min(since_, archive::StampedTimeOf(*restored.furthest));
+      if (goal.time == 0) return nullptr;
+      COPPICE_ASSIGN_OR_RETURN(restored, archive::Restore(workspace, history, goal));
+    }
+    done_ = std::max(done_, restored.revision_min);
+    if (restored.replay == nullptr || restored.replay->mark().revision > done_) return nullptr;
+    return std::move(restored.replay);
+  }
+
+  Status Continue(const archive::Workspace& workspace, archive::Replay& replay) {
+    COPPICE_ASSIGN_OR_RETURN(auto route,
+                             archive::FindRoute(workspace.target, replay.base().name, {}));
+    const Index applied = replay.mark().applied;
+    std::erase_if(route.segments, [applied](const auto& name) { return name.last <= applied; });
+    return Run(replay, route);
+  }
+
+  Status Run(archive::Replay& replay, const archive::Route& route) {
+    const auto observe = [&](const mvcc::ApplyOutput& batch) { return Add(replay.store(), batch); };
+    COPPICE_RETURN_IF_ERROR(replay.Run(route.segments, {}, observe));
+    return route.hole;
+  }
+
   Status ListFrom(const archive::Workspace& workspace, const archive::Name& base) {
     if (base.revision > done_) {
       archive_.ClearProgress();
@@ -76,11 +110,7 @@ class ArchiveLister {
     COPPICE_ASSIGN_OR_RETURN(const auto route, archive::FindRoute(workspace.target, base, {}));
     if (route.end().revision <= done_) return route.hole;
     COPPICE_ASSIGN_OR_RETURN(const auto replay, archive::Replay::Open(workspace, base));
-    const auto observe = [&](const mvcc::ApplyOutput& batch) {
-      return Add(replay->store(), batch);
-    };
-    COPPICE_RETURN_IF_ERROR(replay->Run(route.segments, {}, observe));
-    return route.hole;
+    return Run(*replay, route);
   }
 
   StatusOr<bool> Add(mvcc::Store& store, const mvcc::ApplyOutput& batch) {
@@ -90,11 +120,6 @@ class ArchiveLister {
     for (const mvcc::EventBatchPtr& events : batch.events) {
       if (events->revision <= done_) continue;
       done_ = events->revision;
-      if (since_ != 0) {
-        COPPICE_ASSIGN_OR_RETURN(const mvcc::Stamp next, stamps.From(done_));
-        if (next.time != 0 && next.time <= since_) continue;
-        if (next.time != 0) since_ = 0;
-      }
       for (const mvcc::Event& event : events->events) {
         if (!keys_.Contains(event.record->key())) continue;
         const std::string_view pair = event.record->encoded();
@@ -124,8 +149,8 @@ class ArchiveLister {
 
   OpenArchive& archive_;
   const mvcc::KeyRange keys_;
-  Micros since_;   // 0 once the replay has passed it
-  Revision done_;  // no revision up to it is still wanted
+  const Micros since_;  // 0: none
+  Revision done_;       // no revision up to it is still wanted
   bool more_ = true;
   const TakeSummary take_;
   Summarizer summarizer_;

@@ -16,11 +16,19 @@ namespace {
 constexpr int kArchiveAttempts = 7;  // with 6 s of pauses
 constexpr std::size_t kArchiveReadsAhead = 7;
 
+// Whether a chain of an unknown history that ends with `name` may have later writes than `end`.
+bool MayFollow(const archive::Name& name, const archive::Name& end) {
+  const Micros time = archive::StampedTimeOf(name);
+  const Micros end_time = archive::StampedTimeOf(end);
+  if (time == 0 || end_time == 0) return name.revision > end.revision;
+  return name.revision != end.revision && time >= end_time;
+}
+
 std::string HistoryLines(const std::vector<const archive::History*>& histories) {
   std::string lines;
   for (const archive::History* history : histories) {
-    lines += fmt::format("\n  {}: {} to {}", HistoryTitle(*history),
-                         EndText(history->chains.front().bases.front()), EndText(EndOf(*history)));
+    lines += fmt::format("\n  {}: {} to {}", HistoryTitle(*history), EndText(BeginOf(*history)),
+                         EndText(EndOf(*history)));
   }
   return lines;
 }
@@ -46,7 +54,17 @@ Outcome OpenArchive::Open(const ArchiveFlags& flags) {
     return Error(fmt::format("{} has no archive, or its first base is not complete",
                              EscapeControls(flags.target.url)));
   }
-  if (flags.history.empty()) return {};
+  for (const archive::History& history : histories_) {
+    if (history.identified()) continue;
+    const Status& why = history.chains.front().unreadable;
+    if (histories_.size() == 1 && !archive::IsDamage(why)) return ErrorOf(why);
+    for (const archive::Chain& chain : history.chains) {
+      fmt::print(stderr, "Warning: the chain {} cannot be read: {}\n", chain.end.chain,
+                 MessageOf(chain.unreadable));
+    }
+  }
+  selected_ = !flags.history.empty();
+  if (!selected_) return {};
   std::erase_if(histories_, [&flags](const auto& history) { return history.id != flags.history; });
   if (!histories_.empty()) return {};
   return Error(fmt::format("the archive has no history {}: `archive status` lists them",
@@ -59,8 +77,12 @@ Outcome OpenArchive::Choose(const std::function<bool(const archive::History&)>& 
   std::vector<const archive::History*> fitting;
   for (const archive::History& history : histories_) {
     all.push_back(&history);
-    if (histories_.size() == 1 || fits(history)) fitting.push_back(&history);
+    if (fits(history)) fitting.push_back(&history);
   }
+  if (fitting.empty() && std::ranges::count_if(all, &archive::History::identified) <= 1) {
+    fitting = all;
+  }
+  if (fitting.size() > 1) std::erase_if(fitting, std::not_fn(&archive::History::identified));
   if (fitting.empty())
     return Error(
         "that moment is outside these histories, or in a gap that `archive status` shows:" +
@@ -72,15 +94,35 @@ Outcome OpenArchive::Choose(const std::function<bool(const archive::History&)>& 
   return {};
 }
 
-Outcome OpenArchive::WarnOfLogsWithoutBase(Micros after) {
-  const StatusOr<std::vector<archive::Name>> ends = archive::FindLogsWithoutBase(*target_);
-  if (!ends.ok()) return ErrorOf(ends.status());
-  for (const archive::Name& end : *ends) {
-    if (after != 0 && archive::EndTimeOf(end) <= after) continue;
-    fmt::print(stderr,
-               "Warning: the log in {} up to {} has no base, so it cannot be restored. Its base "
-               "is unfinished or was deleted.\n",
-               archive::FolderOf(archive::Kind::kSegment, end.chain), EndText(end));
+Outcome OpenArchive::CheckLogsWithoutBase(std::vector<std::string>& lost,
+                                          const archive::History* after) {
+  const auto logs = archive::FindLogsWithoutBase(*target_);
+  if (!logs.ok()) return ErrorOf(logs.status());
+  for (const archive::BaselessLog& log : *logs) {
+    const auto continued = std::ranges::find_if(
+        histories_, [&log](const archive::History& history) { return log.Continues(history); });
+    if (continued != histories_.end() || (!selected_ && log.Succeeds(histories_))) {
+      const archive::History& last = continued != histories_.end() ? *continued : histories_.back();
+      lost.push_back(fmt::format("{}. {}", MessageOf(log.Damage()), LastTimeText(EndOf(last))));
+    } else if (after == nullptr || MayFollow(log.end, EndOf(*after))) {
+      fmt::print(stderr,
+                 "Warning: the log in {} up to {} has no base, so it cannot be restored. Its base "
+                 "is unfinished or was deleted.\n",
+                 archive::FolderOf(archive::Kind::kSegment, log.end.chain), EndText(log.end));
+    }
+  }
+  return {};
+}
+
+Outcome OpenArchive::RequireNewest(const archive::History& history) const {
+  const archive::Name end = EndOf(history);
+  for (const archive::History& other : histories_) {
+    if (other.identified() || &other == &history) continue;
+    for (const archive::Chain& chain : other.chains) {
+      if (!MayFollow(archive::Extend(chain.bases.back(), chain.end), end)) continue;
+      return Error(fmt::format("cannot restore the last moment: {}. {}",
+                               MessageOf(chain.unreadable), LastTimeText(end)));
+    }
   }
   return {};
 }
@@ -101,11 +143,6 @@ StatusOr<const archive::Workspace*> OpenArchive::MakeWorkspace() {
                                                 show});
 }
 
-const archive::Name& EndOf(const archive::History& history) {
-  const auto end_time = [](const archive::Chain& chain) { return archive::EndTimeOf(chain.end); };
-  return std::ranges::max_element(history.chains, {}, end_time)->end;
-}
-
 Failure ErrorOf(const Status& status) {
   const bool full = absl::IsResourceExhausted(status) &&
                     MessageOf(status).find("/coppicectl-") != std::string_view::npos;
@@ -116,7 +153,16 @@ std::string EndText(const archive::Name& name) {
   return fmt::format("{} (revision {})", TimeText(archive::EndTimeOf(name)), name.revision);
 }
 
+std::string LastTimeText(const archive::Name& end) {
+  if (archive::StampedTimeOf(end) != 0) {
+    return "The last time before it that can be restored is " + EndText(end);
+  }
+  return fmt::format("The last revision before it that can be restored is {}, which has no stamp",
+                     end.revision);
+}
+
 std::string HistoryTitle(const archive::History& history) {
+  if (!history.identified()) return fmt::format("History {} of an unknown cluster", history.id);
   return fmt::format("History {} of cluster {:x}", history.id,
                      history.chains.front().newest.cluster_id);
 }

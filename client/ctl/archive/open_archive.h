@@ -32,12 +32,17 @@ class OpenArchive {
   archive::Target& target() { return *target_; }
   // Only the one of --history, if that is given.
   const std::vector<archive::History>& histories() const { return histories_; }
-  // Finds the only history, or the only one that fits. Otherwise it fails with a list.
+  // Finds the only history, or the only one that fits. Otherwise it fails with a list. Chains
+  // that cannot be read count only if nothing else fits.
   Outcome Choose(const std::function<bool(const archive::History&)>& fits,
                  const archive::History*& chosen) const;
-  // Warns on standard error of each chain that has a log but no base. If `after` is not 0, it
-  // leaves out those that end by that time. It fails only if the archive cannot be listed.
-  Outcome WarnOfLogsWithoutBase(Micros after = 0);
+  // Adds to `lost` each log that has lost its base and is newer than all that can be restored, and
+  // warns on standard error of the other logs without a base. With `after`, it leaves out those
+  // that end before that history does. It fails only if the archive cannot be listed.
+  Outcome CheckLogsWithoutBase(std::vector<std::string>& lost,
+                               const archive::History* after = nullptr);
+  // Fails if chains that cannot be read may have a later state than the history.
+  Outcome RequireNewest(const archive::History& history) const;
   // Creates the scratch directory. A replay must end before this object does.
   StatusOr<const archive::Workspace*> MakeWorkspace();
   void ClearProgress() { bar_.Clear(); }
@@ -47,16 +52,17 @@ class OpenArchive {
   io::PosixDisk scratch_disk_;
   std::shared_ptr<archive::Target> target_;
   std::vector<archive::History> histories_;
+  bool selected_ = false;  // by --history
   std::unique_ptr<ScratchDirectory> scratch_;
   std::optional<archive::Workspace> workspace_;
   ProgressBar bar_{"Reading", ProgressUnit::kRevisions};
 };
 
 Failure ErrorOf(const Status& status);
-// Its latest object.
-const archive::Name& EndOf(const archive::History& history);
 // "2027-01-03T14:05:00.000000Z (revision 4711)", for a chain that ends with this object.
 std::string EndText(const archive::Name& name);
+// A sentence that names the end of what can be restored.
+std::string LastTimeText(const archive::Name& end);
 // "History 5c1d... of cluster 8e9e..."
 std::string HistoryTitle(const archive::History& history);
 

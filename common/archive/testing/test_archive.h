@@ -49,12 +49,16 @@ class TestLearner {
     Apply(RecordKind::kNoop, "");
   }
   // Without a stamp if `time` is 0.
-  void Write(const mvcc::Command& command, Micros time) {
-    if (time != 0) {
-      std::string stamp = mvcc::BeginStampEntry({time});
+  void Write(const mvcc::Command& command, Micros time) { WriteStamped(command, {time}); }
+  // Logs a time and no revision, as the leader does for an idle archive.
+  void Confirm(Micros time) { Write(mvcc::TxnOp(), time); }
+  void WriteStamped(const mvcc::Command& command, const mvcc::StampTime& time) {
+    if (time.time != 0) {
+      std::string stamp = mvcc::BeginStampEntry(time);
       PutMessageField(stamp, mvcc::kStampSourceField, mvcc::kSourceUnknown);
       Apply(RecordKind::kRegistry, stamp);
-      time_ = time;
+      time_ = time.time;
+      own_.doubts.Add(time);
     }
     Apply(RecordKind::kCommand, mvcc::EncodeCommand(command));
   }
@@ -64,6 +68,7 @@ class TestLearner {
     chain_ = ChainName(name_, ++chains_);
     entries_.clear();
     own_.previous.clear();
+    own_.has_base = false;
     own_.digest = 0;
   }
   // `through` is the learner's clock; by default it is that of the last write.
@@ -82,7 +87,7 @@ class TestLearner {
   }
   Name Base(const std::string& gap = "") {
     const auto checkpoint = machine_->store().engine()->TakeCheckpoint().value();
-    Header base{NameOf(Kind::kBase, time_), own_.cluster_id, own_.lineage};
+    Header base{NameOf(Kind::kBase, time_ + 1), own_.cluster_id, own_.lineage};
     base.gap = gap;
     base.file_format = "memory";
     base.files = checkpoint->files();
@@ -94,6 +99,7 @@ class TestLearner {
       COPPICE_CHECK(target_.Put(part, EncodeObject({part}, bytes)).ok());
     }
     COPPICE_CHECK(target_.Put(base.name, EncodeObject(base)).ok());
+    own_.has_base = true;
     return base.name;
   }
 

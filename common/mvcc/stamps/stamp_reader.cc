@@ -1,5 +1,7 @@
 #include "common/mvcc/stamps/stamp_reader.h"
 
+#include <fmt/format.h>
+
 #include <algorithm>
 #include <string>
 
@@ -42,6 +44,8 @@ StatusOr<StampReader> StampReader::Open(const KvEngine& engine, Revision compact
       !(ReadStampTime(head, reader.newest_) && DecodeStampRow(head, reader.head_))) {
     return MalformedStamps();
   }
+  COPPICE_RETURN_IF_ERROR(MetaRowAt(*reader.rows_, kStampDoubtsKey, row));
+  if (!reader.doubts_.Decode(row)) return MalformedStamps();
   return reader;
 }
 
@@ -62,29 +66,82 @@ StatusOr<Stamp> StampReader::From(Revision revision) {
   return *std::ranges::lower_bound(head_, revision, {}, &Stamp::revision);
 }
 
-StatusOr<TimePosition> StampReader::Locate(Micros time) {
-  using enum TimePosition::Kind;
-  const Revision oldest = std::max<Revision>(compacted_, 1);
-  Revision before = 0;  // the last stamp up to the time
-  Stamp after;          // the first one after it
-  for (Revision low = oldest, high = revision_; low <= high;) {
+StatusOr<StampReader::Neighbors> StampReader::Bisect(
+    Revision low, Revision high, const std::function<bool(const Stamp&)>& holds) {
+  Neighbors found;
+  while (low <= high) {
     const Revision middle = low + (high - low) / 2;
     COPPICE_ASSIGN_OR_RETURN(const Stamp stamp, From(middle));
-    if (stamp.time != 0 && stamp.time <= time) {
-      before = stamp.revision;
-      low = before + 1;
+    if (stamp.time != 0 && holds(stamp)) {
+      found.before = stamp;
+      low = stamp.revision + 1;
     } else {
-      after = stamp;
+      found.after = stamp;
       high = middle - 1;
     }
   }
-  if (newest_.time <= time) return TimePosition{kOpen, std::max(before, oldest)};
-  if (oldest == 1) before = std::max<Revision>(before, 1);  // the empty store
-  if (before == 0) return TimePosition{after.revision == oldest ? kCompacted : kUnstamped, oldest};
-  const Revision next = after.time != 0 ? after.revision : revision_ + 1;
-  if (next != before + 1) return TimePosition{kUnstamped, before};
-  const bool ahead = newest_.clamped && after.time > newest_.clock();
-  return TimePosition{ahead ? kAhead : kFinal, before};
+  return found;
+}
+
+// Clamped stamps come in runs of any length, so the search widens from the nearest.
+StatusOr<Revision> StampReader::TrustedBefore(Revision clamped) {
+  const auto trusted = [clamped](const Stamp& stamp) {
+    return !stamp.clamped && stamp.revision < clamped;
+  };
+  for (Revision distance = 1;; distance *= 2) {
+    const Revision low = std::max(clamped - distance, compacted_);
+    COPPICE_ASSIGN_OR_RETURN(const Neighbors found, Bisect(low, clamped - distance / 2, trusted));
+    if (found.before.time != 0 || low == compacted_) return found.before.revision;
+  }
+}
+
+StatusOr<TimePosition> StampReader::Locate(Micros time, const LogEvidence& log) {
+  using enum TimePosition::Kind;
+  const Revision oldest = std::max<Revision>(compacted_, 1);
+  const auto around = [this, oldest](Micros limit) {
+    return Bisect(oldest, revision_, [limit](const Stamp& stamp) { return stamp.time <= limit; });
+  };
+  COPPICE_ASSIGN_OR_RETURN(Neighbors found, around(time));
+  // A clamped stamp may be too early, so its write may follow the time.
+  const bool early = found.before.clamped && found.before.revision > log.dated;
+  COPPICE_ASSIGN_OR_RETURN(const Revision trusted, early
+                                                       ? TrustedBefore(found.before.revision)
+                                                       : StatusOr<Revision>(found.before.revision));
+  TimePosition position{kOpen, std::max({trusted, log.dated, oldest})};
+  const StampTime& newest = log.next.time != 0 ? log.next : newest_;
+  if (newest.time <= time) return position;
+
+  if (found.after.time == 0) found.after = {revision_ + 1, newest.time, newest.clamped};
+  ClockDoubts doubts = doubts_;
+  doubts.Add(log.doubts);
+  doubts.Add(newest);  // an earlier release has applied it without recording the doubt
+  const Micros doubt_end = doubts.EndOf(found.after.time);
+  // Revision 1 is the empty store, which precedes every time.
+  const Revision last = std::max<Revision>({found.before.revision, log.dated, oldest == 1 ? 1 : 0});
+  if (last == 0 && found.after.revision == oldest) return TimePosition{kCompacted, oldest};
+  if (last == 0 || found.after.revision != last + 1) {
+    position.kind = kUnstamped;
+  } else if (doubt_end != 0) {
+    position.kind = kAhead;
+  } else if (early || found.after.clamped) {
+    position.kind = kClamped;
+  } else {
+    return TimePosition{kFinal, last};
+  }
+  position.stamp_max = std::max(doubt_end, found.after.clamped ? found.after.time : time);
+  COPPICE_ASSIGN_OR_RETURN(found, around(position.stamp_max));
+  position.revision_max = found.after.time != 0 ? found.after.revision - 1 : revision_;
+  return position;
+}
+
+std::string WhyUnknown(const TimePosition& position) {
+  std::string_view why = "writes around it have no stamps";
+  if (position.kind == TimePosition::Kind::kClamped) why = "a stamp next to it is clamped";
+  if (position.kind == TimePosition::Kind::kAhead) {
+    why = "the next stamp was ahead of the voters' clocks";
+  }
+  return fmt::format("{}; it is at one of the revisions {} to {}", why, position.revision,
+                     position.revision_max);
 }
 
 Micros NewestStampTime(const Store& store) {

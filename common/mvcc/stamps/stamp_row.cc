@@ -6,18 +6,12 @@ namespace coppice::mvcc {
 namespace {
 
 void PutStampAuthor(std::string& out, std::string_view source, std::string_view user) {
-  std::string_view ellipsis;
-  if (user.size() > kStampUserBytesMax) {
-    std::size_t size = kStampUserBytesMax;
-    while (size > 0 && (user[size] & 0xc0) == 0x80) --size;  // within a UTF-8 character
-    user = user.substr(0, size);
-    ellipsis = "...";
-  }
+  std::string cut;
+  if (user.size() > kStampUserBytesMax) user = cut = StampedUser(user);
   PutVarint(out, source.size());
   out += source;
-  PutVarint(out, user.size() + ellipsis.size());
+  PutVarint(out, user.size());
   out += user;
-  out += ellipsis;
 }
 
 bool ReadStampAuthor(WireReader& reader, Stamp& stamp) {
@@ -35,6 +29,13 @@ std::string StampRowKey(std::int64_t row) {
   std::string key(kStampRowPrefix);
   PutBe64(key, static_cast<std::uint64_t>(row));
   return key;
+}
+
+std::string StampedUser(std::string_view user) {
+  if (user.size() <= kStampUserBytesMax) return std::string(user);
+  std::size_t size = kStampUserBytesMax;
+  while (size > 0 && (user[size] & 0xc0) == 0x80) --size;  // within a UTF-8 character
+  return std::string(user.substr(0, size)) + "...";
 }
 
 bool StampRow::Load(std::string_view bytes) {

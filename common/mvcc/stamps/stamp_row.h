@@ -11,8 +11,9 @@
 // The stamps' rows in KvEngine::Family::kMeta (docs/internals/formats.md). Pure.
 namespace coppice::mvcc {
 
-constexpr std::string_view kStampHeadKey = "stamps/head";  // the newest time and the newest row
-constexpr std::string_view kStampOpenKey = "stamps/open";  // a stamp entry with writes to come
+constexpr std::string_view kStampHeadKey = "stamps/head";      // the newest time and the newest row
+constexpr std::string_view kStampOpenKey = "stamps/open";      // a stamp entry with writes to come
+constexpr std::string_view kStampDoubtsKey = "stamps/doubts";  // ClockDoubts
 constexpr std::string_view kStampRowPrefix = "stamps/row/";
 constexpr Revision kStampsPerRow = 32;
 constexpr std::size_t kStampUserBytesMax = 256;  // a longer name is cut, and ends with "..."
@@ -21,6 +22,9 @@ constexpr std::int64_t StampRowOf(Revision revision) {
   return revision / kStampsPerRow;
 }
 std::string StampRowKey(std::int64_t row);
+
+// Returns the name as a stamp keeps it.
+std::string StampedUser(std::string_view user);
 
 // Stamp says when a revision was written, and by whom.
 struct Stamp {

@@ -21,11 +21,13 @@ Status GetStampRow(const KvEngine& engine, std::string_view key, std::string& va
 Status StampWriter::Load(const KvEngine& engine) {
   std::string head;
   std::string open;
+  std::string doubts;
+  COPPICE_RETURN_IF_ERROR(GetStampRow(engine, kStampDoubtsKey, doubts));
   COPPICE_RETURN_IF_ERROR(GetStampRow(engine, kStampHeadKey, head));
   COPPICE_RETURN_IF_ERROR(GetStampRow(engine, kStampOpenKey, open));
   if (head.empty()) return OkStatus();
   std::string_view rest = head;
-  if (!ReadStampTime(rest, newest_) || !row_.Load(rest)) {
+  if (!ReadStampTime(rest, newest_) || !row_.Load(rest) || !doubts_.Decode(doubts)) {
     return MakeStatus(StatusCode::kDataLoss, "store: bad stamps");
   }
   // The row may be old. Its index and term then match no entry that is still to come.
@@ -49,6 +51,7 @@ void StampWriter::Open(const EntryPtr& entry) {
   if (!DecodeStampEntry(entry->payload(), batch->stamps)) return;
   if (batch->stamps.time.time < newest_.time) return;
   newest_ = batch->stamps.time;
+  doubted_ = doubts_.Add(newest_) || doubted_;
   open_ = std::move(batch);
   opened_ = changed_ = true;
 }
@@ -76,6 +79,9 @@ void StampWriter::Finish(Index applied, Writes& writes) {
   if (std::exchange(opened_, false) && open_ != nullptr) {
     writes.push_back(
         {KvEngine::Family::kMeta, std::string(kStampOpenKey), std::string(open_->entry->record())});
+  }
+  if (std::exchange(doubted_, false)) {
+    writes.push_back({KvEngine::Family::kMeta, std::string(kStampDoubtsKey), doubts_.Encode()});
   }
   if (!std::exchange(changed_, false)) return;
   std::string head;

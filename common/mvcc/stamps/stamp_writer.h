@@ -8,6 +8,7 @@
 #include "common/base/entry.h"
 #include "common/base/status.h"
 #include "common/mvcc/kv_engine.h"
+#include "common/mvcc/stamps/clock_doubts.h"
 #include "common/mvcc/stamps/stamp_row.h"
 
 namespace coppice::mvcc {
@@ -39,11 +40,13 @@ class StampWriter {
   };
 
   StampTime newest_;
+  ClockDoubts doubts_;
   std::shared_ptr<const Batch> open_;
   StampRow row_;                // the newest, which is stored with `newest_`
   std::int64_t first_row_ = 0;  // no row below it is stored
   bool opened_ = false;         // in this batch
   bool changed_ = false;        // likewise
+  bool doubted_ = false;        // likewise
 };
 
 }  // namespace coppice::mvcc

@@ -172,10 +172,47 @@ TEST_F(StampsTest, RefusesATimeNextToUnstampedRevisions) {
 TEST_F(StampsTest, RefusesATimeBeforeStampsThatAreAheadOfTheClocks) {
   PutAt(100);
   PutAt(200);
-  PutAt(9000);
-  Open({9000, 8500, true});
+  PutAt(8 * kSecond);
+  PutAt(9 * kSecond);
+  Open({9 * kSecond, 9 * kSecond - 500, true});
   EXPECT_EQ(Locate(150), Place(kFinal, 2));
   EXPECT_EQ(Locate(400), Place(kAhead, 3));
+  // The doubt remains after the clocks have caught up.
+  Restart();
+  PutAt(10 * kSecond);
+  Open({11 * kSecond, 2 * kSecond - 1, true});
+  Open({12 * kSecond});
+  EXPECT_EQ(Locate(150), Place(kFinal, 2));
+  EXPECT_EQ(Locate(400), Place(kAhead, 3));
+  EXPECT_EQ(StampReader::Open(store_->View(0))->Locate(400)->revision_max, 5);
+}
+
+TEST_F(StampsTest, RefusesATimeNextToClampedStampsAndBoundsItByTrustedOnes) {
+  for (Micros time = 1; time <= 100; ++time) PutAt(time);
+  for (Micros time = 200; time < 300; ++time) {
+    Open({time, 0, true});
+    Put();
+  }
+  PutAt(400);
+  PutAt(500);
+  EXPECT_EQ(Locate(99), Place(kFinal, 100));
+  for (Micros time = 100; time < 400; ++time) EXPECT_EQ(Locate(time), Place(kClamped, 101)) << time;
+  EXPECT_EQ(StampReader::Open(store_->View(0))->Locate(350)->revision_max, 201);
+  EXPECT_EQ(Locate(400), Place(kFinal, 202));
+  Compact(150);
+  EXPECT_EQ(Locate(248), Place(kClamped, 150));
+}
+
+TEST(ClockDoubts, JoinsTheClosestPeriodsToStayBounded) {
+  ClockDoubts doubts;
+  for (Micros i = 1; i <= 100; ++i) EXPECT_TRUE(doubts.Add({i * i * 9 * kSecond, 2 * kSecond}));
+  EXPECT_FALSE(doubts.Add({9 * kSecond, 2 * kSecond}));
+  ClockDoubts decoded;
+  ASSERT_TRUE(decoded.Decode(doubts.Encode()));
+  EXPECT_LE(doubts.Encode().size(), ClockDoubts::kPeriodsMax * 12);
+  for (Micros i = 1; i <= 100; ++i) EXPECT_NE(decoded.EndOf(i * i * 9 * kSecond), 0);
+  EXPECT_EQ(decoded.EndOf(89'998 * kSecond), 0);
+  EXPECT_FALSE(decoded.Decode("\x02\x01"));
 }
 
 TEST_F(StampsTest, CompactionErasesTheRowsBelowIt) {

@@ -28,12 +28,12 @@ std::string BeginStampEntry(const StampTime& time) {
   return payload + body;
 }
 
-Micros TimeOfStampEntry(const Entry& entry) {
-  if (!IsStampEntry(entry)) return 0;
+StampTime StampTimeOf(const Entry& entry) {
+  if (!IsStampEntry(entry)) return {};
   std::string_view bytes;
   StampTime time;
   WireReader reader(entry.payload().substr(kStampEntryPrefix.size()));
-  return reader.Bytes(bytes) && ReadStampTime(bytes, time) ? time.time : 0;
+  return reader.Bytes(bytes) && ReadStampTime(bytes, time) ? time : StampTime();
 }
 
 bool DecodeStampEntry(std::string_view payload, StampEntry& out) {

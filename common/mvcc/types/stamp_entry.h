@@ -44,8 +44,11 @@ inline bool IsStampEntry(const Entry& entry) {
   return entry.kind() == RecordKind::kRegistry && entry.payload().starts_with(kStampEntryPrefix);
 }
 
-// Returns 0 unless it is a stamp entry with a valid time.
-Micros TimeOfStampEntry(const Entry& entry);
+// The time is 0 unless it is a stamp entry with a valid one.
+StampTime StampTimeOf(const Entry& entry);
+inline Micros TimeOfStampEntry(const Entry& entry) {
+  return StampTimeOf(entry).time;
+}
 
 struct StampEntry {
   StampTime time;

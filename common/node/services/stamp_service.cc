@@ -57,10 +57,7 @@ Status WhyNoRevision(const mvcc::TimePosition& position) {
     return api::ToStatus(mvcc::Error::kCompacted);
   }
   return MakeStatus(StatusCode::kFailedPrecondition,
-                    fmt::format("coppice: the revision at that time is unknown: {}",
-                                position.kind == mvcc::TimePosition::Kind::kUnstamped
-                                    ? "writes around it have no stamps"
-                                    : "the next stamp is ahead of the voters' clocks"));
+                    "coppice: the revision at that time is unknown: " + mvcc::WhyUnknown(position));
 }
 
 // Parsing a message of empty fields would take many times its size.
@@ -178,7 +175,13 @@ void StampService::AwaitLaterTime(const SearchPtr& search, std::unique_ptr<api::
                                     "coppice: the writes of an attached etcd have no stamps"));
   }
   if (!state_.facts()->is_leader) return state_.Forward(search->request, std::move(replier));
+  const Micros time = search->parsed.time_us();
   if (!search->before_write) {
+    // This estimate only saves writes. The stamp decides.
+    const Micros early_by = time - WallClock() - voters_ahead_by_;
+    if (host_ != nullptr && early_by >= 0 && early_by <= kFutureWaitMax) {
+      return state_.Park(search->request, std::move(replier));
+    }
     search->before_write = search->newest;
     auto again = [this, search](std::unique_ptr<api::Replier> to, const api::Served&) {
       Locate(search, std::move(to));
@@ -188,13 +191,19 @@ void StampService::AwaitLaterTime(const SearchPtr& search, std::unique_ptr<api::
     return state_.Write(search->request, mvcc::TxnOp(), nothing,
                         std::make_unique<ThenReplier>(std::move(replier), again));
   }
-  if (search->newest != *search->before_write &&
-      search->parsed.time_us() - search->newest.clock() <= kFutureWaitMax) {
-    return state_.Park(search->request, std::move(replier));
+  if (search->newest != *search->before_write) {
+    voters_ahead_by_ = search->newest.clock() - WallClock();
+    if (time - search->newest.clock() <= kFutureWaitMax) {
+      return state_.Park(search->request, std::move(replier));
+    }
   }
   replier->Fail(MakeStatus(StatusCode::kOutOfRange,
                            "coppice: that time is in the future, or the leader cannot stamp writes "
                            "because it knows no other voter's clock"));
+}
+
+Micros StampService::WallClock() const {
+  return host_ == nullptr ? 0 : host_->clock().UnixMicros();
 }
 
 void StampService::Stamps(const api::Request& request, std::unique_ptr<api::Replier> replier) {

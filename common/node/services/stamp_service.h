@@ -5,6 +5,7 @@
 #include "common/api/node.h"
 #include "common/node/requests/state_access.h"
 #include "common/node/services/method_table.h"
+#include "common/process/host.h"
 
 namespace coppice::node {
 
@@ -12,7 +13,8 @@ namespace coppice::node {
 // read the stamps on a worker thread. Thread: its I/O loop's.
 class StampService {
  public:
-  explicit StampService(StateAccess& state) : state_(state) {}
+  // `host` is null in tests that have no clock.
+  StampService(StateAccess& state, process::Host* host) : state_(state), host_(host) {}
   void Register(MethodTable& table);
 
  private:
@@ -26,7 +28,11 @@ class StampService {
   void AwaitLaterTime(const SearchPtr& search, std::unique_ptr<api::Replier> replier);
   void Stamps(const api::Request& request, std::unique_ptr<api::Replier> replier);
 
+  Micros WallClock() const;
+
   StateAccess& state_;
+  process::Host* const host_;
+  Micros voters_ahead_by_ = 0;  // of this machine's clock, as of the last call that wrote
 };
 
 }  // namespace coppice::node
