@@ -45,7 +45,7 @@ class Peers::Outgoing final : public links::Link::Observer {
     }
     // One that was alone when the cluster began asks nobody before it starts with an empty disk.
     if (!Recognize(peers_.directories_, connection)) ++peers_.changes_;
-    peers_.SendClock(link.connection());
+    peers_.SendClock(link.connection(), address_.id);
   }
   void OnFrame(links::Link& link, const io::Frame& frame) override {
     // From one that does not know where to dial this voter.
@@ -186,7 +186,7 @@ void Peers::Sample(Time now, const std::function<void(NodeId, bool)>& on_change)
   std::size_t unreachable = 0;
   for (const auto& [id, peer] : outgoing_) {
     if (!peer->connected()) ++unreachable;
-    SendClock(peer->connection());
+    SendClock(peer->connection(), id);
     if (peer->SampleChange()) on_change(id, peer->connected());
     if (metrics_) metrics_->NetworkRoundTrip(now, id, peer->round_trip());
   }
@@ -208,13 +208,12 @@ void Peers::SendOver(io::Connection* connection, NodeId to, raft::Message messag
   });
 }
 
-void Peers::SendClock(io::Connection* connection) {
+void Peers::SendClock(io::Connection* connection, NodeId to) {
   if (connection == nullptr || connection->unsent_bytes() > kUnsentMax) return;
-  std::string wall;
-  PutLe(wall, clock_.UnixMicros());
+  const std::string payload = clocks_.Encode(clock_.Now(), clock_.UnixMicros(), to);
   io::Frame frame;
   frame.type = io::FrameType::kClock;
-  frame.payload = wall;
+  frame.payload = payload;
   connection->Send(frame);
 }
 
@@ -225,10 +224,8 @@ void Peers::Arrived(raft::Input input) {
 
 void Peers::Take(NodeId from, const io::Frame& frame, io::Connection& connection) {
   if (frame.type == io::FrameType::kClock) {
-    if (Micros wall = 0; WireReader(frame.payload).Fixed(wall)) {
-      const auto peer = outgoing_.find(from);
-      if (peer == outgoing_.end()) return;
-      clocks_.Heard(clock_.Now() - peer->second->round_trip() / 2, from, wall);
+    if (const auto peer = outgoing_.find(from); peer != outgoing_.end()) {
+      clocks_.Received(clock_.Now(), from, frame.payload, peer->second->round_trip());
     }
     return;
   }

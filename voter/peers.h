@@ -84,7 +84,7 @@ class Peers final : public RaftSender {
 
   void SendOver(io::Connection* connection, NodeId to, raft::Message message);
   void Arrived(raft::Input input);
-  void SendClock(io::Connection* connection);
+  void SendClock(io::Connection* connection, NodeId to);
   void Take(NodeId from, const io::Frame& frame, io::Connection& connection);
 
   io::Turns& turns_;

@@ -65,19 +65,18 @@ void RaftLog::AddMetrics(metrics::Registry& registry) {
   changes_.AddMetrics(registry);
   attach_.AddMetrics(registry);
   commands_.AddMetrics(registry);
-  registry.AddGauge("coppice_log_bytes", "Size of the Raft log on disk", {},
-                    [this] { return static_cast<double>(log_bytes_.load()); });
-  registry.AddGauge("coppice_log_entries", "Entries in the Raft log", {},
-                    [this] { return static_cast<double>(log_entries_.load()); });
+  gauges_.AddTo(registry);
 }
 
 // It sets no timer: a voter takes a turn at least once a second.
 void RaftLog::SampleMetrics(Time now) {
   sample_at_ = now + PeerMetrics::kInterval;
-  const wal::Wal& wal = driver_.wal();
-  log_bytes_ = wal.bytes();
-  log_entries_ = wal.last_index().value() + 1 - wal.first_index().value();
   peers_.Sample(now, options_.on_voter_connection);
+  const auto clock = peers_.ReadClocks(cluster_.self, driver_.core().configuration());
+  gauges_.Sample(driver_.wal(), stamper_.AheadOf(clock));
+  if (leads() && !attach_.attached() && stamper_.TakeContradiction(clock)) {
+    (void)ProposeOwn(RecordKind::kCommand, mvcc::EncodeCommand(mvcc::TxnOp()), /*stamped=*/true);
+  }
 }
 
 void RaftLog::Start() {
@@ -372,12 +371,12 @@ bool RaftLog::FitsQuota(const mvcc::CommandCost& cost) {
   return verdict == QuotaGate::Verdict::kPropose;
 }
 
-bool RaftLog::ProposeOwn(RecordKind kind, std::string payload) {
+bool RaftLog::ProposeOwn(RecordKind kind, std::string payload, bool stamped) {
   raft::Proposal proposal;
   proposal.token = kNoToken;
   proposal.kind = kind;
   const bool expiry = kind == RecordKind::kCommand && mvcc::IsLeaseRevokeCommand(payload);
-  if (expiry) proposal.note = mvcc::kSourceCluster;
+  if (expiry || stamped) proposal.note = mvcc::kSourceCluster;
   proposal.payload_crc = Entry::PayloadCrc(payload);
   proposal.payload = std::move(payload);
   return driver_.Propose(std::move(proposal));

@@ -1,6 +1,5 @@
 #pragma once
 
-#include <atomic>
 #include <cstdint>
 #include <functional>
 #include <memory>
@@ -15,6 +14,7 @@
 #include "voter/attach/driver.h"
 #include "voter/departure.h"
 #include "voter/leader_link.h"
+#include "voter/log_gauges.h"
 #include "voter/maintenance/log_budget.h"
 #include "voter/maintenance/own_commands.h"
 #include "voter/membership/cluster.h"
@@ -111,7 +111,7 @@ class RaftLog final : public node::Log {
   void MembersApplied(const replica::Membership& members);
   void DropOldEntries(Time now);
   void SampleMetrics(Time now);
-  bool ProposeOwn(RecordKind kind, std::string payload);
+  bool ProposeOwn(RecordKind kind, std::string payload, bool stamped = false);
   void SendRound(const replica::ReadGate::SendRound& round);
   void FollowLeader(Output& output);
   void TellSubscribers(Output& output);
@@ -146,8 +146,7 @@ class RaftLog final : public node::Log {
   Index newest_change_;                        // Standing::newest_change
   std::optional<std::uint64_t> told_changes_;  // of the peers' connections, to subscribers
   Time sample_at_ = 0;
-  std::atomic<std::uint64_t> log_bytes_{0};  // as last sampled, for any thread
-  std::atomic<std::uint64_t> log_entries_{0};
+  LogGauges gauges_;
 };
 
 }  // namespace coppice::voter

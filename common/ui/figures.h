@@ -78,6 +78,8 @@ struct Figures {
   std::uint64_t handshakes_waiting = 0;
   std::uint64_t logins_waiting = 0;  // at a voter or learner
 
+  std::uint64_t stamps_ahead_us = 0;  // of the voters' clock, at a voter
+
   std::uint64_t kept_stores = 0;        // at a learner
   std::vector<std::string> kept_paths;  // of the oldest of them
 
@@ -101,7 +103,7 @@ struct FigureField {
   std::string_view name;
   std::uint64_t Figures::*member;
 };
-constexpr std::array<FigureField, 33> kFigureFields = {{
+constexpr std::array<FigureField, 34> kFigureFields = {{
     {16, "started_us", &Figures::started_us},
     {17, "clock_us", &Figures::clock_us},
     {18, "own_alarms", &Figures::own_alarms},
@@ -135,6 +137,7 @@ constexpr std::array<FigureField, 33> kFigureFields = {{
     {44, "unapplied_entries", &Figures::unapplied_entries},
     {45, "handshakes_waiting", &Figures::handshakes_waiting},
     {46, "logins_waiting", &Figures::logins_waiting},
+    {47, "stamps_ahead_us", &Figures::stamps_ahead_us},
 }};
 
 // The payload of frame kFigures: the sender's figures, and those of the proxies it was asked for.

@@ -17,6 +17,7 @@ namespace coppice::ui {
 namespace {
 
 constexpr Micros kStaleAfter = 3 * kSecond;
+constexpr std::uint64_t kStampsAheadMax = 2 * kSecond;
 constexpr Micros kLostFor = 3600 * kSecond;
 constexpr double kNearlyFullPercent = 90;
 constexpr double kEtcdNearlyFullPercent = 80;
@@ -75,6 +76,7 @@ class ProblemFinder {
               "A voter's data differs from the others'.");
     FindQuorum();
     FindLost();
+    FindStampsAhead();
     FindFull("Quota nearly full", &Figures::quota_used_bytes, &Figures::quota_bytes);
     FindFull("Memory nearly full", &Figures::resident_bytes, &Figures::memory_limit_bytes);
     for (const std::string status : {"unreachable", "not answering", "not ready", "stale"}) {
@@ -219,6 +221,17 @@ class ProblemFinder {
     if (names.empty()) return;
     Add({"warning", Counted(names.size(), "node") + " lost",
          Listed(names) + " left without a clean stop and did not return.", "", ids});
+  }
+
+  void FindStampsAhead() {
+    const auto leader = std::ranges::find(nodes_, leader_, &NodeView::id);
+    if (leader == nodes_.end() || leader->figures == nullptr) return;
+    const std::uint64_t ahead = leader->figures->stamps_ahead_us;
+    if (ahead <= kStampsAheadMax) return;
+    Add({"warning", "Stamps ahead of the clocks",
+         fmt::format("Reads and exports as of recent times are refused. Correct the voters' clocks "
+                     "if they are behind. Otherwise wait {} s, or save and restore a backup.",
+                     ahead / kSecond)});
   }
 
   void FindFull(const char* title, std::uint64_t Figures::*used, std::uint64_t Figures::*limit) {

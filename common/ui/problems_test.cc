@@ -42,6 +42,13 @@ TEST_F(ProblemsTest, DescribeAnOutage) {
                                    "1 node unreachable: l1", "1 node not ready: v1"));
 }
 
+TEST_F(ProblemsTest, StampsThatAreAheadHaveARemedy) {
+  Node("v2").stamps_ahead_us = 3600 * kSecond;
+  EXPECT_THAT(Lines(), IsEmpty()) << "only the leader stamps";
+  Node("v1").stamps_ahead_us = 3600 * kSecond;
+  EXPECT_THAT(Lines(), ElementsAre(testing::HasSubstr("wait 3600 s, or save and restore")));
+}
+
 TEST_F(ProblemsTest, ThePageShowsTheProgressOfAJoin) {
   Node("l1").state->ready = false;
   Node("l1").unready = "joining: replaying the log";

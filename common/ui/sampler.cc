@@ -32,6 +32,7 @@ void AddGaugeFigures(const metrics::Registry& metrics, Figures& own) {
   own.quota_bytes = whole("etcd_server_quota_backend_bytes");
   own.handshakes_waiting = whole("coppice_handshakes_waiting");
   own.logins_waiting = whole("coppice_logins_waiting");
+  own.stamps_ahead_us = whole("coppice_stamps_ahead_seconds", kSecond);
   own.attach_mode = whole("coppice_attach_mode");
   own.attach_connected = whole("coppice_attach_connected");
   own.attach_lag_us = whole("coppice_attach_lag_seconds", kSecond);

@@ -62,6 +62,13 @@ groups:
         annotations:
           summary: Voter {{ $labels.instance }} has no leader.
           description: It is cut off or stalled, or the cluster has lost its quorum and accepts no writes.
+      - alert: CoppiceStampsAhead
+        expr: coppice_stamps_ahead_seconds > 2 and on (job, instance) etcd_server_is_leader == 1
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: The stamps of {{ $labels.instance }} are ahead of the voters' clocks, so reads and exports as of recent times are refused.
+          description: Correct the clocks if they are behind. Otherwise wait until they reach the stamps, or save and restore a backup.
       - alert: CoppiceVoterUnreachable
         expr: coppice_peers_unreachable > 0
         for: 5m

@@ -663,6 +663,23 @@ tests:
               description: coppicectl archive status lists the gaps. Check the target, or raise --archive-spool-bytes.
       - {alertname: CoppiceArchiveGap, eval_time: 135m}
 
+  - name: stamps that stay ahead of the leader's clocks
+    interval: 1m
+    input_series:
+      - {series: 'coppice_stamps_ahead_seconds{job="coppice", instance="a"}', values: '3600-60x20'}
+      - {series: 'coppice_stamps_ahead_seconds{job="coppice", instance="b"}', values: '3600-60x20'}
+      - {series: 'etcd_server_is_leader{job="coppice", instance="a"}', values: '1x20'}
+      - {series: 'etcd_server_is_leader{job="coppice", instance="b"}', values: '0x20'}
+    alert_rule_test:
+      - {alertname: CoppiceStampsAhead, eval_time: 4m}
+      - alertname: CoppiceStampsAhead
+        eval_time: 10m
+        exp_alerts:
+          - exp_labels: {job: coppice, instance: a, severity: warning}
+            exp_annotations:
+              summary: The stamps of a are ahead of the voters' clocks, so reads and exports as of recent times are refused.
+              description: Correct the clocks if they are behind. Otherwise wait until they reach the stamps, or save and restore a backup.
+
   - name: a backup timer that stopped, but not one that works
     interval: 1m
     input_series:

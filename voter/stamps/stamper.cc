@@ -1,5 +1,8 @@
 #include "voter/stamps/stamper.h"
 
+#include <utility>
+
+#include "common/mvcc/stamps/clock_doubts.h"
 #include "common/mvcc/types/stamp_entry.h"
 
 namespace coppice::voter {
@@ -20,10 +23,20 @@ void Stamper::Appended(std::span<const EntryPtr> entries) {
 std::optional<raft::Preface> Stamper::Next(const std::optional<VoterClocks::Median>& clock) {
   if (!clock) return std::nullopt;
   Raise(clock->wall);
-  const Micros raised_by = floor_ - clock->wall;
-  const bool clamped = clock->disputed || raised_by > kUnmarkedRaiseMax;
+  const Micros raised_by = AheadOf(clock);
+  const bool clamped = clock->disputed_by != 0 || raised_by > kUnmarkedRaiseMax;
   return raft::Preface{RecordKind::kRegistry, mvcc::BeginStampEntry({floor_, raised_by, clamped}),
                        mvcc::kStampSourceField};
+}
+
+// One clock of two that disagree is no evidence against earlier stamps.
+Micros Stamper::AheadOf(const std::optional<VoterClocks::Median>& clock) const {
+  return clock ? std::max<Micros>(floor_ - clock->wall - clock->disputed_by, 0) : 0;
+}
+
+bool Stamper::TakeContradiction(const std::optional<VoterClocks::Median>& clock) {
+  return AheadOf(clock) > mvcc::ClockDoubts::kRaiseMin &&
+         std::exchange(contradicted_, floor_) != floor_;
 }
 
 }  // namespace coppice::voter

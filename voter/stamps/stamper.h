@@ -18,9 +18,15 @@ class Stamper {
   void Appended(std::span<const EntryPtr> entries);
   // Returns nothing without a clock.
   std::optional<raft::Preface> Next(const std::optional<VoterClocks::Median>& clock);
+  // How far the newest stamp is ahead of the voters' clock, or of both clocks in a dispute.
+  Micros AheadOf(const std::optional<VoterClocks::Median>& clock) const;
+  // Returns true once when the clock has fallen far below the newest stamp. The leader then logs a
+  // stamp, or else an idle cluster would go on trusting the newest (mvcc::ClockDoubts).
+  bool TakeContradiction(const std::optional<VoterClocks::Median>& clock);
 
  private:
   Micros floor_ = 0;
+  Micros contradicted_ = 0;  // the last floor that TakeContradiction has reported
 };
 
 }  // namespace coppice::voter

@@ -21,9 +21,10 @@ std::optional<VoterClocks::Median> MedianOf(const VoterClocks& clocks, Time now,
   return clocks.Read(now, own, NodeId(1), configuration);
 }
 
-mvcc::StampTime NextTime(Stamper& stamper, Micros wall, bool disputed = false) {
+mvcc::StampTime NextTime(Stamper& stamper, Micros wall, Micros disputed_by = 0) {
   mvcc::StampEntry entry;
-  EXPECT_TRUE(DecodeStampEntry(stamper.Next(VoterClocks::Median{wall, disputed})->payload, entry));
+  EXPECT_TRUE(
+      DecodeStampEntry(stamper.Next(VoterClocks::Median{wall, disputed_by})->payload, entry));
   return entry.time;
 }
 
@@ -42,8 +43,8 @@ TEST(VoterClocks, OneWrongClockOfThreeHasNoEffect) {
 TEST(VoterClocks, TwoThatDisagreeGiveTheEarlierOne) {
   VoterClocks clocks;
   clocks.Heard(0, NodeId(2), kTrueWall);
-  EXPECT_FALSE(MedianOf(clocks, 0, kTrueWall)->disputed);
-  EXPECT_TRUE(MedianOf(clocks, 0, kTrueWall + kYear)->disputed);
+  EXPECT_EQ(MedianOf(clocks, 0, kTrueWall)->disputed_by, 0);
+  EXPECT_EQ(MedianOf(clocks, 0, kTrueWall + kYear)->disputed_by, kYear);
   EXPECT_EQ(MedianOf(clocks, 0, kTrueWall + kYear)->wall, kTrueWall);
 }
 
@@ -62,13 +63,45 @@ TEST(VoterClocks, ALateMessageDoesNotSlowAClock) {
   EXPECT_EQ(MedianOf(clocks, 3 * kSecond, kTrueWall + kYear)->wall, kTrueWall + 3 * kSecond);
 }
 
+TEST(VoterClocks, MeasuresTheRoundTripThatAProxyHides) {
+  constexpr Micros kOneWay = 200 * kMillisecond;
+  constexpr Time kPeersStart = 77 * kSecond;
+  VoterClocks own;
+  VoterClocks peer;
+  for (Time now = kSecond; now <= 3 * kSecond; now += kSecond) {
+    const Micros stall = now == 3 * kSecond ? 90 * kMillisecond : 0;
+    peer.Received(kPeersStart + now + kOneWay + stall, NodeId(1),
+                  own.Encode(now, kTrueWall + now, NodeId(2)), 0);
+    const Time later = now + kSecond / 2;
+    own.Received(later + kOneWay, NodeId(2),
+                 peer.Encode(kPeersStart + later, kTrueWall + later, NodeId(1)), 0);
+  }
+  EXPECT_EQ(MedianOf(own, 4 * kSecond, kTrueWall + kYear)->wall, kTrueWall + 4 * kSecond);
+}
+
+TEST(VoterClocks, TakesTheShorterFrameOfThePreviousRelease) {
+  VoterClocks clocks;
+  clocks.Received(kSecond, NodeId(2), clocks.Encode(1, kTrueWall, NodeId(1)).substr(0, 8), 100);
+  EXPECT_EQ(MedianOf(clocks, kSecond, kTrueWall + kYear)->wall, kTrueWall + 50);
+}
+
+TEST(Stamper, ReportsOnceThatTheClockContradictsAStamp) {
+  Stamper stamper;
+  stamper.Raise(kTrueWall + kYear);
+  EXPECT_FALSE(stamper.TakeContradiction(VoterClocks::Median{kTrueWall, kYear}))
+      << "one clock agrees";
+  EXPECT_EQ(NextTime(stamper, kTrueWall, kYear), (mvcc::StampTime{kTrueWall + kYear, 0, true}));
+  EXPECT_TRUE(stamper.TakeContradiction(VoterClocks::Median{kTrueWall}));
+  EXPECT_FALSE(stamper.TakeContradiction(VoterClocks::Median{kTrueWall}));
+}
+
 TEST(Stamper, RaisesTheTimeToTheLogsAndMarksALargeStep) {
   Stamper stamper;
   stamper.Appended(std::vector{
       Entry::Make(Term(1), Index(1), RecordKind::kRegistry, mvcc::BeginStampEntry({kTrueWall}))});
   EXPECT_EQ(NextTime(stamper, kTrueWall - 9), (mvcc::StampTime{kTrueWall, 9, false}));
   EXPECT_EQ(NextTime(stamper, kTrueWall - kSecond), (mvcc::StampTime{kTrueWall, kSecond, true}));
-  EXPECT_EQ(NextTime(stamper, kTrueWall + 1, true), (mvcc::StampTime{kTrueWall + 1, 0, true}));
+  EXPECT_EQ(NextTime(stamper, kTrueWall + 1, kYear), (mvcc::StampTime{kTrueWall + 1, 0, true}));
   EXPECT_FALSE(stamper.Next(std::nullopt));
 }
 
