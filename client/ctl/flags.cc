@@ -76,11 +76,11 @@ const FlagSet::Flag* FlagSet::FindLetter(char letter) const {
 }
 
 Outcome FlagSet::Set(const Flag& flag, const std::string& value) {
-  if (flag.single_value && (flag.given || value.empty())) {
+  const std::string_view trimmed = process::TrimValue(value);
+  if (flag.single_value && (flag.given || (flag.IsTrimmed() ? trimmed.empty() : value.empty()))) {
     return BadArgs(fmt::format("--{} is {}; give it one value, or omit it", flag.name,
                                flag.given ? "repeated" : "empty"));
   }
-  const std::string_view trimmed = process::TrimValue(value);
   bool good = true;
   std::string_view wanted;
   if (auto* flag_bool = std::get_if<bool*>(&flag.target)) {

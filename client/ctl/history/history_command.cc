@@ -13,6 +13,7 @@
 #include "client/ctl/history/times.h"
 #include "client/ctl/history/watch_batches.h"
 #include "client/ctl/text.h"
+#include "common/mvcc/stamps/stamp_row.h"
 
 namespace coppice::ctl {
 namespace {
@@ -104,6 +105,10 @@ class HistoryCommand final : public Command {
       return BadArgs("--archive needs --since or --rev, and cannot --follow");
     }
     if (!archived && !archive_.history.empty()) return BadArgs("--history needs --archive");
+    if (filter_.user.size() > mvcc::kStampUserBytesMax) {
+      fmt::print(stderr, "Warning: --by compares only the first {} bytes, which a stamp keeps.\n",
+                 mvcc::kStampUserBytesMax);
+    }
     filter_.stamps =
         filter_.stamps || archived || follow_ || !since_.empty() || !filter_.user.empty();
     return since_.empty() ? Outcome() : ReadTime(since_, since_time_);

@@ -8,6 +8,8 @@
 #include "client/ctl/history/plan.h"
 #include "client/ctl/history/times.h"
 #include "client/ctl/text.h"
+#include "common/api/stamp_author.h"
+#include "common/mvcc/stamps/stamp_row.h"
 
 namespace coppice::ctl {
 namespace {
@@ -48,6 +50,13 @@ void PrintRevisionJson(const RevisionSummary& summary) {
                               {"value_bytes", change.value_bytes}});
   }
   fmt::print("{}\n", out.dump());
+}
+
+// The name may be given as it is, or as `history` shows it.
+bool IsBy(const Stamp& stamp, const std::string& user) {
+  Stamp wanted;
+  api::SetAuthor("", mvcc::StampedUser(user), wanted);
+  return stamp.user() == user || stamp.user() == wanted.user();
 }
 
 Outcome AskForStamps(HistoryReader& reader, const SummaryFilter& filter,
@@ -120,7 +129,7 @@ void Summarizer::Deliver() {
   wanted_ = wanted_ && !failed_;
   for (const RevisionSummary& summary : closed_) {
     if (!wanted_) break;
-    if (filter_.user.empty() || (summary.stamp && summary.stamp->user() == filter_.user)) {
+    if (filter_.user.empty() || (summary.stamp && IsBy(*summary.stamp, filter_.user))) {
       wanted_ = take_(summary);
     }
   }

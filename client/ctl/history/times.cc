@@ -2,8 +2,10 @@
 
 #include <fmt/format.h>
 
+#include <algorithm>
 #include <utility>
 
+#include "absl/strings/ascii.h"
 #include "absl/strings/str_replace.h"
 #include "absl/time/clock.h"
 #include "absl/time/time.h"
@@ -12,6 +14,27 @@
 #include "common/mvcc/types/stamp_entry.h"
 
 namespace coppice::ctl {
+namespace {
+
+bool ParseDateAndTime(std::string_view text, Micros& time) {
+  std::string plain = absl::StrReplaceAll(absl::AsciiStrToUpper(ToAbsl(text)),
+                                          {{"UTC", "Z"}, {"GMT", "Z"}, {"T", " "}, {",", "."}});
+  // Other names of zones are ambiguous, but Go prints one after the offset.
+  const std::size_t name = text.find_last_not_of("ABCDEFGHIJKLMNOPQRSTUVWXYZ");
+  if (name != std::string_view::npos && name >= 5 && text[name] == ' ' &&
+      (text[name - 5] == '+' || text[name - 5] == '-')) {
+    plain.resize(std::min(plain.size(), name));
+  }
+  absl::Time parsed;
+  for (const char* const format : {"%Y-%m-%d %H:%M:%E*S %Ez", "%Y-%m-%d %H:%M %Ez"}) {
+    if (!absl::ParseTime(format, plain, &parsed, nullptr)) continue;
+    time = absl::ToUnixMicros(parsed);
+    return true;
+  }
+  return false;
+}
+
+}  // namespace
 
 Micros WallClock() {
   return absl::ToUnixMicros(absl::Now());
@@ -19,15 +42,10 @@ Micros WallClock() {
 
 bool ParseTime(std::string_view text, Micros now, Micros& time) {
   Micros ago = 0;
-  absl::Time parsed;
   // A bare number could be meant as a revision.
   if (text == "now" || (text != "0" && ParseDuration(text, ago))) {
     time = now - ago;
-  } else if (absl::ParseTime(absl::RFC3339_full,
-                             absl::StrReplaceAll(ToAbsl(text), {{" ", "T"}, {",", "."}}), &parsed,
-                             nullptr)) {
-    time = absl::ToUnixMicros(parsed);
-  } else {
+  } else if (!ParseDateAndTime(text, time)) {
     return false;
   }
   return time > 0 && time <= mvcc::kStampTimeMax;

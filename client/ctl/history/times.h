@@ -11,8 +11,8 @@
 namespace coppice::ctl {
 
 Micros WallClock();
-// Accepts RFC 3339 with a zone, also as date(1) writes it, a duration with a unit before `now`, and
-// "now".
+// Accepts a date and time with UTC or an offset, as RFC 3339, date(1), git and Go write them, a
+// duration with a unit before `now`, and "now".
 bool ParseTime(std::string_view text, Micros now, Micros& time);
 // Accepts two times with ".." between them.
 bool ParseTimeRange(std::string_view text, Micros now, Micros& from, Micros& to);

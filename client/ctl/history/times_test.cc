@@ -17,6 +17,18 @@ TEST(Times, AreAbsoluteOrAnAge) {
   EXPECT_EQ(ParsedTime("now"), "1970-01-02T00:00:00.000000Z");
 }
 
+TEST(Times, MayHaveAnyFormWhoseZoneIsCertain) {
+  for (const char* text : {"2027-01-03 14:05:00 UTC", "2027-01-03T15:05:00+0100",
+                           "2027-01-03 15:05:00 +0100", "2027-01-03 15:05:00 +0100 CET",
+                           "2027-01-03 09:05:00-05", "2027-01-03t14:05z", "2027-01-03 14:05 GMT"}) {
+    EXPECT_EQ(ParsedTime(text), "2027-01-03T14:05:00.000000Z") << text;
+  }
+  for (const char* text : {"2027-01-03 14:05:00 CST", "2027-01-03 14:05:00 UTC+1", "2027-01-03",
+                           "2027-02-30 14:05:00 UTC", " "}) {
+    EXPECT_EQ(ParsedTime(text), "bad") << text;
+  }
+}
+
 TEST(Times, NeedAZoneOrAUnit) {
   for (const char* text : {"", "0", "10", "-1m", "25h", "2027-01-03T14:05:00", "infinite-future"}) {
     EXPECT_EQ(ParsedTime(text), "bad") << text;
