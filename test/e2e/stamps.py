@@ -17,6 +17,7 @@ from support.docs_pages import Page
 INVALID, DENIED, OUT_OF_RANGE = 3, 7, 11
 BAD_LINES = [("get a --as-of=10", "is not a time"), ("get a --as-of=", "empty"), ("get a --as-of=1m --rev=2", "either"),
              ("history --since=1m --rev=2", "either"), ("diff --as-of=1m --rev=2", "either"),
+             ("get a '--as-of= '", "empty"), ("history '--since=\r'", "empty"), ("diff '--to-time= '", "empty"),
              ("undo 1m..2m", "earlier time first"), ("undo 1m", "undo takes one revision")]
 
 
@@ -71,11 +72,13 @@ def runs_the_manual(cluster: auth_cluster.Coppice) -> None:
 
 def writes_only_to_close_a_time(cluster: auth_cluster.Coppice) -> None:
     client = cluster.client("l1")
-    soon = time.time_ns() // 1000 + 200_000
+    leader = cluster.client(harness.leader(cluster))
+    before = int(leader.call("Status")["raftIndex"])
+    soon = time.time_ns() // 1000 + 900_000
     answer = client.call("RevisionAt", time_us=soon)
     assert time.time_ns() // 1000 > soon
-    leader = cluster.client(harness.leader(cluster))
     index = leader.call("Status")["raftIndex"]
+    assert int(index) - before <= 4, "one write has two entries, and the cluster may add its own"
     expect(client.call("RevisionAt", time_us=soon), answer)
     expect(leader.call("Status")["raftIndex"], index)
     expect(client.put(b"later"), int(answer["revision"]) + 1)
@@ -142,6 +145,11 @@ def shows_authors_only_to_root(cluster: auth_cluster.Coppice) -> None:
     as_root, as_user = (f"--user={user}:{password_of(user)}" for user in ("root", "zoë"))
     expect([(change["revision"], change["user"]) for change in trail(tool_at(cluster), f"--by=zoë {as_root}")],
            [(own, "zoë")])
+    long_name = "spiffe://example.org/" + "deploy/" * 40
+    root.call("UserAdd", name=long_name, password=password_of("long"))
+    root.call("UserGrantRole", user=long_name, role="zoë")
+    by_long_name = cluster.login("p1", long_name, password_of("long")).put(b"/app/long")
+    expect([change["revision"] for change in trail(tool_at(cluster), f"--by={long_name} {as_root}")], [by_long_name])
     assert re.search(r"Z by zoë from \S+\n", tool_at(cluster).ok(f"history /app/a --stamps {as_root}"))
     for name in ("l1", "p1"):
         tool, client = tool_at(cluster, name), cluster.login(name, "zoë")
