@@ -92,6 +92,7 @@ void Archiver::Start() {
 
 void Archiver::Resumed(const Shipper::Resumption& found) {
   if (!std::exchange(unchecked_, false) || !found.base) return;
+  recorder_->BaseWritten();
   if (!found.log_whole) return ObjectsLost("the target lost a part of the log");
   const Recorder::Moment moment = Now();
   schedule_.HasBase(moment.now - std::max<Micros>(moment.wall - found.base->through, 0));
@@ -126,6 +127,9 @@ void Archiver::Tick() {
   if (recorder_ && recorder_->resuming()) EndForeignChain();
   if (recorder_ && tier_.core().applied() > recorder_->last()) EndSkippedChain();
   if (!recorder_ && MayBeginChain()) BeginChain();
+  if (recorder_ && tier_.core().gate().fresh_as_of() != 0) {
+    confirmer_.Step(now, recorder_->revision());
+  }
   SealIfDue();
   CheckDisk();
   auditor_.Tick();
@@ -300,6 +304,7 @@ void Archiver::BaseEnded(const StatusOr<archive::Name>& base) {
     return;
   }
   COPPICE_LOG(kInfo, "archived a base at revision {}", base->revision);
+  if (recorder_ && recorder_->chain() == base->chain) recorder_->BaseWritten();
   bases_.Add();
   shipper_.NoteBase(*base);
   auditor_.Based(*base);
