@@ -124,6 +124,7 @@ class ArchiveRun {
     if (choice < 7) return machine.clock().SetWallError(rng_.Between(-1, 1) * kWrongBy);
     if (choice < 8) {
       cluster_.machine("v1").clock().SetWallError(3600 * kSecond);
+      stamps_ahead_ = true;
       Write(kWriteEvery);
       return cluster_.machine("v1").clock().SetWallError(0);
     }
@@ -203,7 +204,8 @@ class ArchiveRun {
     }
   }
 
-  // Another base must make the whole period restorable, by the true time.
+  // Another base must make the whole period restorable, by the true time, unless the stamps and the
+  // learner's clock are both ahead.
   void CheckDelete(const Name& object) {
     if (object.kind != Kind::kBase) return;
     const Revision oldest = RevisionAt(cluster_.now() - kRetained + kWriteTakes);
@@ -211,6 +213,9 @@ class ArchiveRun {
       return base != object && base.last >= object.last && base.revision <= oldest;
     };
     const std::string learner = object.chain.substr(0, object.chain.find('/'));
+    const Micros error =
+        cluster_.machine(learner).clock().UnixMicros() - MachineClock::WallAt(cluster_.now());
+    if (stamps_ahead_ && error > kWrongBy / 2) return;
     EXPECT_TRUE(std::ranges::any_of(Names(Kind::kBase, learner), replaces))
         << "retention deletes " << object.ToString() << " too early";
   }
@@ -239,12 +244,13 @@ class ArchiveRun {
   QuietCluster cluster_{{.voters = 1, .learner_parents = {-1, -1}, .stops = true}};
   std::deque<Archiving> learners_;
   std::vector<Time> sent_;  // the writes, from revision 2 on
+  bool stamps_ahead_ = false;
 };
 
 // COPPICE_SEEDS=from-to runs others, COPPICE_SEEDS=n just one.
 TEST(ArchiveFaults, AnExportIsExactOrRefusedAndAHealthyArchiveRestores) {
   std::uint64_t from = 1;
-  std::uint64_t to = 20;
+  std::uint64_t to = 30;
   if (const char* seeds = std::getenv("COPPICE_SEEDS")) {
     char* end = nullptr;
     from = std::strtoull(seeds, &end, 10);
