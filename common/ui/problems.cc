@@ -17,6 +17,7 @@ namespace coppice::ui {
 namespace {
 
 constexpr Micros kStaleAfter = 3 * kSecond;
+constexpr std::uint64_t kStampsAheadMax = 2 * kSecond;
 constexpr Micros kLostFor = 3600 * kSecond;
 constexpr double kNearlyFullPercent = 90;
 constexpr double kEtcdNearlyFullPercent = 80;
@@ -75,6 +76,7 @@ class ProblemFinder {
               "A voter's data differs from the others'.");
     FindQuorum();
     FindLost();
+    FindStampsAhead();
     FindFull("Quota nearly full", &Figures::quota_used_bytes, &Figures::quota_bytes);
     FindFull("Memory nearly full", &Figures::resident_bytes, &Figures::memory_limit_bytes);
     for (const std::string status : {"unreachable", "not answering", "not ready", "stale"}) {
@@ -85,6 +87,10 @@ class ProblemFinder {
       Add({"warning", fmt::format("{} {}", Counted(names.size(), "node"), status), Listed(names),
            status == "not ready" ? Joins() : ""});
     }
+    FindArchives(ArchiveState::kInGap, "Archive has a gap",
+                 "New writes cannot be restored from it until its next base.");
+    FindArchives(ArchiveState::kBehind, "Archive is behind",
+                 "Later writes cannot be restored from it.");
     FindKeptStores();
     FindUnmeasured();
     if (omitted > 0)
@@ -221,6 +227,17 @@ class ProblemFinder {
          Listed(names) + " left without a clean stop and did not return.", "", ids});
   }
 
+  void FindStampsAhead() {
+    const auto leader = std::ranges::find(nodes_, leader_, &NodeView::id);
+    if (leader == nodes_.end() || leader->figures == nullptr) return;
+    const std::uint64_t ahead = leader->figures->stamps_ahead_us;
+    if (ahead <= kStampsAheadMax) return;
+    Add({"warning", "Stamps ahead of the clocks",
+         fmt::format("Reads and exports as of recent times are refused. Correct the voters' clocks "
+                     "if they are behind. Otherwise wait {} s, or save and restore a backup.",
+                     ahead / kSecond)});
+  }
+
   void FindFull(const char* title, std::uint64_t Figures::*used, std::uint64_t Figures::*limit) {
     const auto percent = [&](const NodeView& node) {
       return node.figures == nullptr ? 0 : PercentUsed(node.figures->*used, node.figures->*limit);
@@ -230,6 +247,22 @@ class ProblemFinder {
     Add({"warning", title,
          fmt::format("{} uses {:.0f}% of {}.", node->name, percent(*node),
                      FormatMiB(node->figures->*limit))});
+  }
+
+  void FindArchives(ArchiveState state, const char* title, const char* effect) {
+    std::vector<std::string> learners;
+    for (const NodeView& node : nodes_) {
+      if (node.figures == nullptr) continue;
+      if (node.figures->archive_state != static_cast<std::uint64_t>(state)) continue;
+      const std::uint64_t age_s = node.figures->archive_age_us / kSecond;
+      learners.push_back(state == ArchiveState::kBehind
+                             ? fmt::format("{} ({} s old)", node.name, age_s)
+                             : node.name);
+    }
+    if (learners.empty()) return;
+    std::ranges::sort(learners);
+    Add({"warning", title, fmt::format("{}. {}", Listed(learners), effect),
+         "The learner's log has the cause."});
   }
 
   void FindKeptStores() {
@@ -245,7 +278,8 @@ class ProblemFinder {
     }
     if (holders.empty()) return;
     Add({"warning", Counted(count, "kept store"),
-         Listed(holders) + ". Back up or delete this data of an earlier cluster."});
+         Listed(holders) +
+             ". Back up or delete this data of an earlier cluster or a corrupt store."});
   }
 
   void FindUnmeasured() {

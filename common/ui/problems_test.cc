@@ -42,6 +42,13 @@ TEST_F(ProblemsTest, DescribeAnOutage) {
                                    "1 node unreachable: l1", "1 node not ready: v1"));
 }
 
+TEST_F(ProblemsTest, StampsThatAreAheadHaveARemedy) {
+  Node("v2").stamps_ahead_us = 3600 * kSecond;
+  EXPECT_THAT(Lines(), IsEmpty()) << "only the leader stamps";
+  Node("v1").stamps_ahead_us = 3600 * kSecond;
+  EXPECT_THAT(Lines(), ElementsAre(testing::HasSubstr("wait 3600 s, or save and restore")));
+}
+
 TEST_F(ProblemsTest, ThePageShowsTheProgressOfAJoin) {
   Node("l1").state->ready = false;
   Node("l1").unready = "joining: replaying the log";
@@ -57,6 +64,16 @@ TEST_F(ProblemsTest, AnOldTermsLeaderDoesNotCountButAnUnaskedVoterMayKnowOne) {
   Lose("v3", Contact::kConnecting);
   EXPECT_THAT(Lines(), IsEmpty());
   EXPECT_FALSE(QuorumOf(views()).spare);
+}
+
+TEST_F(ProblemsTest, AnArchiveThatCannotRestoreTheLastWritesIsNamed) {
+  Node("l1").archive_state = static_cast<std::uint64_t>(ArchiveState::kCurrent);
+  EXPECT_THAT(Lines(), IsEmpty());
+  Node("l1").archive_state = static_cast<std::uint64_t>(ArchiveState::kInGap);
+  Node("l2").archive_state = static_cast<std::uint64_t>(ArchiveState::kBehind);
+  Node("l2").archive_age_us = 90 * kSecond;
+  EXPECT_THAT(Lines(), ElementsAre(StartsWith("Archive has a gap: l1."),
+                                   StartsWith("Archive is behind: l2 (90 s old).")));
 }
 
 TEST_F(ProblemsTest, KeptStoresAreListedWithTheirPaths) {
