@@ -4,6 +4,7 @@
 #include <vector>
 
 #include "common/archive/object.h"
+#include "common/archive/targets/s3_reply.h"
 #include "common/archive/targets/s3_text.h"
 #include "common/base/check.h"
 #include "common/base/checked_bytes.h"
@@ -48,8 +49,13 @@ void RunArchive(std::string_view bytes) {
   if (parser == kObjectWithoutChecksum) AppendChecksum(text);
   if (parser == kObject || parser == kObjectWithoutChecksum) return CheckArchiveObject(text);
   if (parser == kListing) {
+    const archive::S3Verdict verdict = archive::ClassifyReply(archive::S3Call::kPut, {404, text});
+    COPPICE_CHECK(!verdict.status.ok() &&
+                  MessageOf(verdict.status).find('\n') == std::string::npos);
+    const auto session = archive::ParseSession(text);
+    COPPICE_CHECK(!session.ok() || archive::CheckCredentials(session->credentials).ok());
     const auto page = archive::ParseListing(text);
-    COPPICE_CHECK(!page.ok() || page->keys.size() <= text.size() / sizeof("<Key></Key"));
+    COPPICE_CHECK(!page.ok() || page->keys.size() <= text.size() / sizeof("<Contents>"));
     return;
   }
   const auto keys = archive::ParseCredentials(text, "default");
@@ -76,8 +82,15 @@ std::vector<std::string> ArchiveSeeds() {
       seed(kObjectWithoutChecksum, segment.substr(0, segment.size() - 4)),
       seed(kObjectWithoutChecksum, base.substr(0, base.size() - 4)),
       seed(kListing,
-           "<ListBucketResult><IsTruncated>true</IsTruncated><Key>a&amp;b</Key>"
-           "<NextContinuationToken>t</NextContinuationToken></ListBucketResult>"),
+           "<ListBucketResult><IsTruncated>true</IsTruncated>"
+           "<Contents><Key>a&amp;b</Key></Contents><CommonPrefixes><Prefix>a/</Prefix>"
+           "</CommonPrefixes><NextContinuationToken>t</NextContinuationToken></ListBucketResult>"),
+      seed(kListing, "<?xml version='1.0'?><Error a='b'><Code>NoSuchKey</Code><Message/></Error>"),
+      seed(kListing,
+           "<AssumeRoleWithWebIdentityResponse><AssumeRoleWithWebIdentityResult><Credentials>"
+           "<AccessKeyId>a</AccessKeyId><SecretAccessKey>b</SecretAccessKey>"
+           "<Expiration>2027-01-03T09:00:00Z</Expiration></Credentials>"
+           "</AssumeRoleWithWebIdentityResult></AssumeRoleWithWebIdentityResponse>"),
       seed(kCredentials, "[default]\naws_access_key_id = a\naws_secret_access_key=b\n[x]\n"),
   };
 }

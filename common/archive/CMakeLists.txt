@@ -1,14 +1,20 @@
 find_package(CURL 7.88 REQUIRED)
+find_package(OpenSSL REQUIRED)
 
 coppice_library(archive
   SOURCES catalog.cc object.cc replay.cc restore.cc retention.cc target.cc targets/directory.cc
-          targets/location.cc targets/s3_text.cc
-  DEPS state mvcc replica io base absl::strings)
+          targets/location.cc targets/s3_reply.cc targets/s3_text.cc targets/session_cache.cc
+  DEPS state mvcc replica io base absl::strings absl::time)
+
+# g++ 12 with sanitizers sees an uninitialized boost::optional in property_tree that is none.
+if(COPPICE_SANITIZE AND CMAKE_CXX_COMPILER_ID STREQUAL "GNU")
+  set_source_files_properties(targets/s3_text.cc PROPERTIES COMPILE_OPTIONS -Wno-maybe-uninitialized)
+endif()
 
 # Apart, so that only the learner's program and coppicectl link libcurl.
 coppice_library(archive_s3
-  SOURCES targets/open.cc targets/s3.cc
-  DEPS archive backup CURL::libcurl)
+  SOURCES targets/http.cc targets/open.cc targets/s3.cc targets/web_identity.cc
+  DEPS archive backup CURL::libcurl OpenSSL::Crypto)
 
 coppice_test(archive_test
   SOURCES object_test.cc restore_test.cc retention_test.cc targets/targets_test.cc

@@ -10,7 +10,9 @@
 namespace coppice::archive {
 
 // Target is the place where an archive's objects are. Calls block, possibly for ever. After an
-// error, a Put or Delete may still take effect; repeating it does no harm. Thread: any.
+// error, a Put or Delete may still take effect; repeating it does no harm. Unavailable is an error
+// that may pass by itself. Any other that is not named below lasts until an operator acts, and
+// proves nothing about the objects. Thread: any.
 class Target {
  public:
   virtual ~Target() = default;

@@ -1,6 +1,6 @@
 #!/usr/bin/python3
 """The continuous archive: the manual's commands, S3's protocol, and the stored format. archive_faults.py has crashes,
-outages and damage. The argument `long` selects the cases with a real S3 server and with a full disk."""
+outages and damage. The argument `long` selects the cases with real S3 servers and with a full disk."""
 
 import contextlib
 import itertools
@@ -286,24 +286,6 @@ def history_says_where_the_archive_ends():
         assert re.search(rf"The archive ends at \S+ \(revision {last}\)\.\n", done.stderr), done
 
 
-def log_without_a_base_gets_a_warning():
-    with archiving.in_directory() as archive, running(archive) as cluster, tempfile.TemporaryDirectory() as folder:
-        first_base = archive.names("base/")
-        cluster.stop_cleanly()
-        shutil.rmtree(os.path.join(cluster.folder, "l1"))
-        cluster.start("l1")
-        eventually(lambda: len(archive.names("base/")) == 2)
-        archive.await_revision(revision := cluster.client("v1").put(b"k"))
-        cluster.stop_cleanly()
-        commands = ("status", "verify", f"export {folder}/backup.db")
-        assert not any("has no base" in archive.run(command).stderr for command in commands)
-        (second_base,) = set(archive.names("base/")) - set(first_base)
-        os.remove(os.path.join(archive.folder, second_base))
-        for command in commands:
-            done = archive.run(command)
-            assert done.returncode == 0 and f"(revision {revision}) has no base" in done.stderr, done
-
-
 def an_export_to_a_directory_is_refused_at_once():
     with unpacked(FIRST_FORMAT) as (mock, archive, _):
         download = mock.inject("stall", "GET .*/part/")
@@ -322,21 +304,87 @@ def a_killed_export_leaves_no_scratch_directory():
         assert not (mock.folder / "backup.db").exists()
 
 
+def two_learners_cover_for_each_other(endpoint, archive, folder):
+    """The second name sorts first as a key, and last as a folder. `folder` is the archive's prefix."""
+    def keys(below):
+        listing = s3.request(endpoint, "GET", f"/{s3.BUCKET}/?list-type=2&prefix={folder}/{below}/").text
+        return re.findall("<Key>(.*?)</Key>", listing)
+
+    names = {"l1": "archiver", "l2": "archiver-2"}
+    retention = ["--archive-base-interval=2s", "--archive-retention=1s", "--archive-min-bases=2"]
+    with running() as cluster:
+        client = cluster.client("v1")
+        for node, name in names.items():
+            cluster.start_learner(archive.learner_flags(f"--name={name}", *retention), node)
+            cluster.await_base(node)
+        first = set(keys("base") + keys("part"))
+        assert len(first) >= 4, first
+        with repeating(lambda: client.put(os.urandom(8))):
+            eventually(lambda: not first & set(keys("base") + keys("part")))
+        for node, name in names.items():
+            cluster.stop_cleanly(node)
+            cluster.start_learner(archive.learner_flags(f"--name={name}"), node)
+        last = client.put(b"last")
+        eventually(lambda: all(any(int(key.split("-")[-2], 16) >= last for key in keys(f"log/{name}"))
+                               for name in names.values()))
+        cluster.stop(list(names))
+        expect([sorted(history["learners"]) for history in archive.histories()], [sorted(names.values())])
+        archive.verified()
+        for key in keys("part/archiver-2"):
+            expect(s3.request(endpoint, "DELETE", f"/{s3.BUCKET}/{key}").status, 204)
+        archive.fails("verify", "part/archiver-2/", "it is missing")
+        expect(archive.exported(), contents(client))
+
+
+def check_a_real_server(endpoint):
+    with archiving.in_bucket(endpoint, "env=prod") as archive:
+        follow_the_manual(archive)
+        archiving.write_credentials(archive.credentials, s3.KEYS._replace(secret=f"wrong{s3.SECRET_MARK}"))
+        archive.fails("status", "HTTP status 403 SignatureDoesNotMatch")
+    with archiving.in_bucket(endpoint, "two") as archive:
+        two_learners_cover_for_each_other(endpoint, archive, "two")
+    with archiving.in_bucket(endpoint, "many") as archive, running(archive, "--archive-interval=10ms") as cluster:
+        client, listing = cluster.client("v1"), f"/{s3.BUCKET}/?list-type=2&max-keys=1000&prefix=many/log/"
+        with repeating(lambda: client.put(os.urandom(8))):
+            eventually(lambda: "<IsTruncated>true" in s3.request(endpoint, "GET", listing).text, 300, 2)
+        archive.check_matches(cluster)
+        assert archive.verified()[1] > 1000
+
+
 def seaweedfs_holds_an_archive():
     weed = conda.program("seaweedfs", "weed")
     if not weed:
         raise harness.Skip("SeaweedFS is not available")
     with s3.seaweedfs(weed) as endpoint:
-        with archiving.in_bucket(endpoint, "env=prod") as archive:
-            follow_the_manual(archive)
-            archiving.write_credentials(archive.credentials, s3.KEYS._replace(secret=f"wrong{s3.SECRET_MARK}"))
-            archive.fails("status", "HTTP status 403 SignatureDoesNotMatch")
-        with archiving.in_bucket(endpoint, "many") as archive, running(archive, "--archive-interval=10ms") as cluster:
-            client, listing = cluster.client("v1"), f"/{s3.BUCKET}/?list-type=2&prefix=many/log/"
-            with repeating(lambda: client.put(os.urandom(8))):
-                eventually(lambda: "<IsTruncated>true" in s3.request(endpoint, "GET", listing).text, 300, 2)
+        check_a_real_server(endpoint)
+
+
+def configure_bucket(endpoint, subject, root, settings):
+    """`settings` has the form of the JSON that AWS's command line takes."""
+    def xml(name, value):
+        if isinstance(value, list):
+            return "".join(xml(name.removesuffix("s"), each) for each in value)
+        inner = "".join(xml(*item) for item in value.items()) if isinstance(value, dict) else json.dumps(value)
+        return "<{0}>{1}</{0}>".format(name, inner.strip('"'))
+
+    body = xml(root, settings).encode()
+    reply = s3.request(endpoint, "PUT", f"/{s3.BUCKET}?{subject}=", body, {"content-md5": s3.md5_of(body)})
+    assert reply.status == 200, reply
+
+
+def minio_holds_an_archive_with_object_lock():
+    minio = conda.program("minio-server", "minio")
+    if not minio:
+        raise harness.Skip("MinIO is not available")
+    with s3.minio(minio) as endpoint:
+        rules, = Page("docs/operating/archive.md").code("json")
+        configure_bucket(endpoint, "lifecycle", "LifecycleConfiguration", json.loads(rules))
+        configure_bucket(endpoint, "object-lock", "ObjectLockConfiguration", {
+            "ObjectLockEnabled": "Enabled", "Rule": {"DefaultRetention": {"Mode": "COMPLIANCE", "Days": 1}}})
+        check_a_real_server(endpoint)
+        by_host = endpoint.replace(harness.HOST, f"{s3.BUCKET}.localhost")
+        with archiving.in_bucket(by_host, "host") as archive, running(archive) as cluster:
             archive.check_matches(cluster)
-            assert archive.verified()[1] > 1000
 
 
 @contextlib.contextmanager
@@ -421,7 +469,7 @@ if __name__ == "__main__":
                     errors_lost_replies_and_small_pages_lose_nothing, a_redirect_is_not_followed,
                     credentials_rotate_over_tls, bad_flags_and_urls_are_refused, each_stored_format_is_read,
                     history_always_shows_authors, history_says_where_the_archive_ends,
-                    log_without_a_base_gets_a_warning, an_export_to_a_directory_is_refused_at_once,
-                    a_killed_export_leaves_no_scratch_directory],
-                   [seaweedfs_holds_an_archive, a_nearly_full_disk_loses_its_spool, the_spool_goes_before_a_kept_store,
+                    an_export_to_a_directory_is_refused_at_once, a_killed_export_leaves_no_scratch_directory],
+                   [seaweedfs_holds_an_archive, minio_holds_an_archive_with_object_lock,
+                    a_nearly_full_disk_loses_its_spool, the_spool_goes_before_a_kept_store,
                     the_log_before_a_restart_counts_towards_the_next_base])

@@ -21,6 +21,8 @@ ATTACH_SECURELY = ("attach.endpoints={https://a:2379,https://b:2379},attach.tlsS
 ARCHIVE = "archive.url=s3://bucket/prefix,archive.credentialsSecret=login"
 ARCHIVE_ELSEWHERE = ("archive.url=s3://bucket,archive.endpoint=https://s3:9000,archive.region=here,"
                      "archive.envSecret=keys,archive.caSecret=ca,archive.learners=2")
+ROLE = "arn:aws:iam::111122223333:role/archive"
+ARCHIVE_BY_ROLE = f"archive.url=s3://bucket,archive.roleArn={ROLE}"
 ARCHIVE_ON_A_CLAIM = "archive.existingClaim=shared"
 SCALE_PROXIES = "proxies.autoscaling.enabled=true"
 SCALE_ON_READS = "learners.autoscaling.enabled=true,learners.autoscaling.targetReadUtilization=65"
@@ -41,6 +43,7 @@ VARIANTS = [
     f"{SCALE_PROXIES},{SCALE_ON_READS}",
     ARCHIVE,
     ARCHIVE_ELSEWHERE,
+    ARCHIVE_BY_ROLE,
     ARCHIVE_ON_A_CLAIM,
 ]
 # Bad values, and what the error must mention.
@@ -83,6 +86,9 @@ REJECTED = {
     ARCHIVE + ",archive.learners=3,learners.replicas=3": "learners",
     ARCHIVE + ",archive.credentialsSecret=": "exactly one of",
     ARCHIVE + ",archive.envSecret=keys": "exactly one of",
+    ARCHIVE_BY_ROLE + ",archive.existingServiceAccount=own": "exactly one of",
+    ARCHIVE_BY_ROLE + ",archive.roleArn=archive": "roleArn",
+    f"{ARCHIVE_ON_A_CLAIM},archive.roleArn={ROLE}": "archive.roleArn is for S3",
     ARCHIVE + ",learners.replicas=0": "greater than learners.replicas",
     f"{ARCHIVE_ELSEWHERE},{SCALE_ON_READS},learners.autoscaling.minReplicas=1": "than learners.autoscaling.minReplicas",
     f"{ARCHIVE},{ARCHIVE_ON_A_CLAIM}": "archive.url is for S3",
@@ -259,6 +265,21 @@ def the_archive_gets_its_flags_and_secrets(helm):
     assert settings("--set", ARCHIVE_ON_A_CLAIM) == {"--archive": "/archive", "/archive": {"claimName": "shared"}}
 
 
+def only_learners_get_the_archives_service_account(helm):
+    def accounts(values):
+        """The annotations of the chart's service accounts, and the account of the learners."""
+        done = render(helm, f"--set={values}")
+        assert done.returncode == 0, done.stderr
+        objects = [each for each in yaml.safe_load_all(done.stdout) if each]
+        assert done.stdout.count("serviceAccountName") <= 1
+        return ({each["metadata"]["name"]: each["metadata"]["annotations"]
+                 for each in objects if each["kind"] == "ServiceAccount"},
+                learner_pod(helm, "--set", values).get("serviceAccountName"))
+    assert accounts(ARCHIVE_BY_ROLE) == ({"coppice-learner": {"eks.amazonaws.com/role-arn": ROLE}}, "coppice-learner")
+    assert accounts("archive.url=s3://bucket,archive.existingServiceAccount=own") == ({}, "own")
+    assert accounts(ARCHIVE) == accounts(f"archive.roleArn={ROLE}") == ({}, None)
+
+
 def only_the_first_learners_archive(helm):
     with tempfile.TemporaryDirectory() as folder:
         Path(folder, "coppice-learner").write_text('#!/bin/sh\nprintf "%s\\n" "$@"\n')
@@ -342,4 +363,5 @@ CASES = [lint_finds_nothing, bad_values_are_named, flags_reach_their_tiers, the_
          spreading_keeps_the_users_affinity, generated_keys_are_pkcs8, no_upgrade_in_the_manual_can_time_out,
          rate_limits_change_only_their_config_map, autoscaled_proxies_serve_the_clients,
          a_cpu_limit_lowers_the_default_request, the_archive_gets_its_flags_and_secrets,
-         only_the_first_learners_archive, the_archive_changes_only_the_learners]
+         only_the_first_learners_archive, the_archive_changes_only_the_learners,
+         only_learners_get_the_archives_service_account]

@@ -24,7 +24,7 @@ GAP_LINE = "the archive has a gap"
 # The programs must not use the developer's AWS settings, or send loopback requests to a proxy.
 for _name in [name for name in os.environ if name.startswith("AWS_")]:
     del os.environ[_name]
-os.environ["no_proxy"] = ",".join(filter(None, [harness.HOST, os.environ.get("no_proxy")]))
+os.environ["no_proxy"] = ",".join(filter(None, [harness.HOST, ".localhost", os.environ.get("no_proxy")]))
 
 
 def now():
@@ -35,7 +35,8 @@ class Archive:
     """Archive is a URL, the flags that reach it, and the folder with its objects, if the test can see that."""
 
     def __init__(self, url, *flags, folder=None, variables=""):
-        assert not url.startswith("s3:") or any(harness.HOST in flag for flag in flags), "the default endpoint is AWS"
+        on_loopback = any(harness.HOST in flag or ".localhost:" in flag for flag in flags)
+        assert not url.startswith("s3:") or on_loopback, "the default endpoint is AWS"
         self.url, self.flags, self.folder, self.variables = url, list(flags), folder, variables
         self.tool, self.credentials = Tool(None), ""  # the path of its credentials file
 

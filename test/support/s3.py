@@ -1,4 +1,4 @@
-"""S3 servers on loopback: a mock that checks signatures and injects faults, and a real SeaweedFS."""
+"""S3 servers on loopback: a mock of S3 and STS that checks signatures and injects faults, SeaweedFS and MinIO."""
 
 import base64
 import contextlib
@@ -17,6 +17,7 @@ import tempfile
 import threading
 import time
 from collections.abc import Iterator, Mapping
+from datetime import datetime, timezone
 from pathlib import Path
 from typing import Any, NamedTuple
 from urllib.parse import parse_qsl, quote, unquote
@@ -32,9 +33,15 @@ SECRET_MARK = "S3cr3t"  # every secret and session token has it, so that logs ca
 AUTHORIZATION = re.compile(r"AWS4-HMAC-SHA256 Credential=([^/]+)/([^,]+), ?SignedHeaders=([^,]+), ?Signature=(\w+)")
 ERRORS = {"SlowDown": 503, "InternalError": 500, "AccessDenied": 403, "TemporaryRedirect": 307, "NoSuchKey": 404,
           "NoSuchBucket": 404, "InvalidAccessKeyId": 403, "InvalidToken": 400, "SignatureDoesNotMatch": 403,
-          "XAmzContentSHA256Mismatch": 400, "AuthorizationHeaderMalformed": 400, "InvalidArgument": 400}
+          "XAmzContentSHA256Mismatch": 400, "AuthorizationHeaderMalformed": 400, "InvalidArgument": 400,
+          "InvalidRequest": 400, "BadDigest": 400, "InvalidObjectState": 403, "ExpiredToken": 400,
+          "InvalidIdentityToken": 400}
+# Replies of status 200 that are no success, and pages of a gateway.
+PAGES = {"late error": (200, b" <Error><Code>InternalError</Code></Error>"),
+         "login page": (200, b"<html>Log in</html>"), "no route": (404, b"<html>No route</html>")}
+ROLE = "arn:aws:iam::111122223333:role/archive"
 PAGE_TOKEN_MARK = "a+b/c=&d"  # characters that a query must encode
-SEAWEED_START_S = 120
+SERVER_START_S = 120
 
 
 class Keys(NamedTuple):
@@ -64,12 +71,18 @@ def signature(secret: str, method: str, target: str, signed: Mapping[str, str]) 
     return key.hex()
 
 
-def request(endpoint: str, method: str, target: str, body: bytes = b"") -> gateway.Reply:
-    """Sends a request that is signed with KEYS. SeaweedFS thereby checks the mock's signature() too."""
+def md5_of(body: bytes) -> str:
+    return base64.b64encode(hashlib.md5(body).digest()).decode()
+
+
+def request(endpoint: str, method: str, target: str, body: bytes = b"",
+            headers: Mapping[str, str] | None = None) -> gateway.Reply:
+    """Sends a request that is signed with KEYS. A real server thereby checks the mock's signature() too."""
     date = time.strftime("%Y%m%dT%H%M%SZ", time.gmtime())
     signed = {"host": endpoint.removeprefix("http://"), "x-amz-content-sha256": hashlib.sha256(body).hexdigest(),
-              "x-amz-date": date}
-    authorization = (f"AWS4-HMAC-SHA256 Credential={KEYS.id}/{scope_of(date)}, SignedHeaders={';'.join(signed)}, "
+              "x-amz-date": date, **(headers or {})}
+    authorization = (f"AWS4-HMAC-SHA256 Credential={KEYS.id}/{scope_of(date)}, "
+                     f"SignedHeaders={';'.join(sorted(signed))}, "
                      f"Signature={signature(KEYS.secret, method, target, signed)}")
     return gateway.request(endpoint, target, body, {**signed, "authorization": authorization}, method=method)
 
@@ -83,7 +96,8 @@ def files_in(folder: Path) -> list[str]:
 class Fault:
     """Fault affects the next `times` requests whose "METHOD TARGET" matches `pattern`.
 
-    `kind` is a code in ERRORS, "stall" (no reply until `heal`) or "lose" (do the work, then close the connection).
+    `kind` is a key of ERRORS or PAGES, "stall" (no reply until `heal`) or "lose" (do the work, then close the
+    connection).
     """
 
     kind: str
@@ -105,6 +119,12 @@ class Mock(http.server.ThreadingHTTPServer):
         self.keys = [KEYS]
         self.page_keys = 1000  # with fewer, an empty truncated page also precedes each page
         self.redirect_to = ""
+        self.object_lock = False  # uploads need Content-MD5
+        self.by_host = False  # the bucket is in the host's name, and not in the path
+        self.walks_tree = False  # it lists "a/" before "a-2/"
+        self.missing = "NoSuchKey"  # the reply for a missing object
+        self.web_token = ""  # what STS accepts
+        self.session_s = 3600.0  # how long STS says that its keys last
         self.requests: list[str] = []
         self.refusals: list[str] = []  # the error codes of requests that were signed wrongly
         self.overwritten: list[str] = []  # keys whose content has changed
@@ -152,15 +172,35 @@ class Mock(http.server.ThreadingHTTPServer):
             if not token.startswith(PAGE_TOKEN_MARK):
                 return ""
             after, empty = json.loads(base64.b64decode(token.removeprefix(PAGE_TOKEN_MARK)))
-        keys = [key for key in files_in(self.folder) if key.startswith(query.get("prefix", "")) and key > after]
+        order, prefix = (lambda key: key.split("/") if self.walks_tree else [key]), query.get("prefix", "")
+        keys = [key for key in files_in(self.folder) if key.startswith(prefix)]
+        if "delimiter" in query:
+            keys = list({prefix + "".join(key.removeprefix(prefix).partition("/")[:2]) for key in keys})
+        keys = sorted((key for key in keys if order(key) > order(after)), key=order)
         page = [] if empty else keys[:self.page_keys]
         text = f"<IsTruncated>{json.dumps(page != keys)}</IsTruncated>"
         if page != keys:
-            place = json.dumps([max([after, *page]), not empty and self.page_keys < 1000])
+            place = json.dumps([[after, *page][-1], not empty and self.page_keys < 1000])
             token = PAGE_TOKEN_MARK + base64.b64encode(place.encode()).decode()
             text += f"<NextContinuationToken>{escape(token)}</NextContinuationToken>"
-        text += "".join(f"<Contents><Key>{escape(key)}</Key></Contents>" for key in page)
+        text += "".join(f"<CommonPrefixes><Prefix>{escape(key)}</Prefix></CommonPrefixes>" if key.endswith("/")
+                        else f"<Contents><Key>{escape(key)}</Key></Contents>" for key in page)
         return f"<ListBucketResult>{text}</ListBucketResult>" if query.get("list-type") == "2" else ""
+
+    def assume_role(self, form: Mapping[str, str]) -> str | bytes:
+        """Answers AssumeRoleWithWebIdentity with new keys, or returns an error code."""
+        wanted = {"Action": "AssumeRoleWithWebIdentity", "Version": "2011-06-15", "RoleArn": ROLE,
+                  "WebIdentityToken": self.web_token}
+        if not wanted.items() <= form.items() or not form.get("RoleSessionName"):
+            return "InvalidIdentityToken"
+        keys = Keys(f"ASIA{os.urandom(8).hex()}", f"session/{SECRET_MARK}", f"token/{SECRET_MARK}+==")
+        self.keys.append(keys)
+        expires = datetime.fromtimestamp(time.time() + self.session_s, timezone.utc).isoformat()
+        return ('<AssumeRoleWithWebIdentityResponse xmlns="https://sts.amazonaws.com/doc/2011-06-15/">'
+                f"<AssumeRoleWithWebIdentityResult><Credentials><AccessKeyId>{keys.id}</AccessKeyId>"
+                f"<SecretAccessKey>{keys.secret}</SecretAccessKey><SessionToken>{keys.token}</SessionToken>"
+                f"<Expiration>{expires}</Expiration></Credentials></AssumeRoleWithWebIdentityResult>"
+                "</AssumeRoleWithWebIdentityResponse>").encode()
 
     def handle_error(self, request: Any, client_address: Any) -> None:
         if not isinstance(sys.exc_info()[1], (ConnectionError, ssl.SSLError)):  # tests kill clients
@@ -193,19 +233,29 @@ class Handler(http.server.BaseHTTPRequestHandler):
     def perform(self, body: bytes) -> str | bytes:
         """Returns an error code, or the response's body."""
         path, _, query = self.path.partition("?")
+        if self.command == "POST":
+            return self.server.assume_role(dict(parse_qsl(body.decode())))
         bucket, _, key = unquote(path[1:]).partition("/")
+        if self.server.by_host:
+            bucket, key = self.headers["host"].partition(".")[0], unquote(path[1:])
+        if not bucket:
+            return b"<ListAllMyBucketsResult/>"
         if bucket != BUCKET:
             return "NoSuchBucket"
         if not key:
             return self.server.listing(dict(parse_qsl(query))).encode() or "InvalidArgument"
         if self.command == "PUT":
+            if self.server.object_lock and "content-md5" not in self.headers:
+                return "InvalidRequest"
+            if self.headers.get("content-md5") not in (None, md5_of(body)):
+                return "BadDigest"
             self.server.store(key, body)
         elif self.command == "DELETE":
             (self.server.folder / key).unlink(missing_ok=True)
         else:
             with contextlib.suppress(FileNotFoundError):
                 return (self.server.folder / key).read_bytes()
-            return "NoSuchKey"
+            return self.server.missing
         return b""
 
     def serve(self) -> None:
@@ -214,14 +264,16 @@ class Handler(http.server.BaseHTTPRequestHandler):
         fault = self.server.fault_for(f"{self.command} {self.path}")
         if len(body) < length or fault == "stall":
             return self.hang_up()
-        if refusal := self.check_signature(body):
+        if refusal := "" if self.command == "POST" else self.check_signature(body):
             self.server.refusals.append(refusal)
-        result = refusal or (fault if fault in ERRORS else self.perform(body))
+        result = refusal or (fault if fault in ERRORS or fault in PAGES else self.perform(body))
         if fault == "lose":
             return self.hang_up()
         if isinstance(result, str):
-            self.send_response(ERRORS[result])
-            result = f"<Error><Code>{result}</Code><Message>from the mock</Message></Error>".encode()
+            error = f"<Error><Code>{result}</Code><Message>from the mock</Message></Error>"
+            error = f"<ErrorResponse>{error}</ErrorResponse>" if self.command == "POST" else error
+            status, result = PAGES.get(result) or (ERRORS[result], error.encode())
+            self.send_response(status)
         else:
             self.send_response(200)
         if fault == "TemporaryRedirect":
@@ -230,7 +282,7 @@ class Handler(http.server.BaseHTTPRequestHandler):
         self.end_headers()
         self.wfile.write(result)
 
-    do_GET = do_PUT = do_DELETE = serve
+    do_GET = do_PUT = do_DELETE = do_POST = serve
 
     def hang_up(self) -> None:
         self.close_connection = True
@@ -255,12 +307,30 @@ def mock(authority: Authority | None = None) -> Iterator[Mock]:
         assert not server.overwritten, f"objects were changed: {server.overwritten}"
 
 
-def _accepts_objects(endpoint: str) -> bool:
+def _accepts_objects(endpoint: str, bucket_headers: Mapping[str, str]) -> bool:
     try:
-        request(endpoint, "PUT", f"/{BUCKET}")
+        request(endpoint, "PUT", f"/{BUCKET}", headers=bucket_headers)
         return request(endpoint, "PUT", f"/{BUCKET}/probe", b"probe").status == 200
     except OSError:
         return False
+
+
+@contextlib.contextmanager
+def _serving(command: list[str], folder: str, variables: Mapping[str, str], endpoint: str,
+             bucket_headers: Mapping[str, str]) -> Iterator[None]:
+    with tempfile.TemporaryFile() as log:
+        server = subprocess.Popen(command, cwd=folder, env={"HOME": folder, **variables}, stdin=subprocess.DEVNULL,
+                                  stdout=log, stderr=log)
+        try:
+            # A server listens long before it can store anything.
+            ended = becomes_true(lambda: server.poll() is not None or _accepts_objects(endpoint, bucket_headers),
+                                 SERVER_START_S, 0.5)
+            log.seek(0)
+            assert ended and server.poll() is None, f"{command[0]} has not started: {log.read()[-2000:]!r}"
+            yield
+        finally:
+            server.kill()
+            server.wait()
 
 
 @contextlib.contextmanager
@@ -269,25 +339,35 @@ def seaweedfs(weed: Path) -> Iterator[str]:
     ports = {f"{part}.port{kind}": free_port() for part in ("master", "volume", "filer", "s3")
              for kind in ("", ".grpc")}
     endpoint = f"http://{HOST}:{ports['s3.port']}"
-    with tempfile.TemporaryDirectory(prefix="weed-") as folder, tempfile.TemporaryFile() as log:
+    with tempfile.TemporaryDirectory(prefix="weed-") as folder:
         Path(folder, "identities.json").write_text(json.dumps({"identities": [
             {"name": "tests", "credentials": [{"accessKey": KEYS.id, "secretKey": KEYS.secret}],
              "actions": ["Admin", "Read", "Write", "List"]}]}), encoding="utf-8")
-        server = subprocess.Popen(
-            [str(weed), f"-logdir={folder}", "server", f"-dir={folder}", f"-ip={HOST}", f"-ip.bind={HOST}",
-             "-master.telemetry=false", "-master.volumeSizeLimitMB=64", "-volume.max=32", "-volume.minFreeSpace=0",
-             "-filer.localSocket=filer.sock", "-s3", "-s3.config=identities.json", "-s3.localSocket=s3.sock",
-             "-s3.port.iceberg=0", *(f"-{flag}={port}" for flag, port in ports.items())],
-            cwd=folder, env={"HOME": folder}, stdin=subprocess.DEVNULL, stdout=log, stderr=log)
+        command = [
+            str(weed), f"-logdir={folder}", "server", f"-dir={folder}", f"-ip={HOST}", f"-ip.bind={HOST}",
+            "-master.telemetry=false", "-master.volumeSizeLimitMB=64", "-volume.max=32", "-volume.minFreeSpace=0",
+            "-filer.localSocket=filer.sock", "-s3", "-s3.config=identities.json", "-s3.localSocket=s3.sock",
+            "-s3.port.iceberg=0", *(f"-{flag}={port}" for flag, port in ports.items())]
         try:
-            # It listens long before its master has a volume to write to.
-            ended = becomes_true(lambda: server.poll() is not None or _accepts_objects(endpoint), SEAWEED_START_S, 0.5)
-            log.seek(0)
-            assert ended and server.poll() is None, f"SeaweedFS has not started: {log.read()[-2000:]!r}"
-            yield endpoint
+            with _serving(command, folder, {}, endpoint, {}):
+                yield endpoint
         finally:
-            server.kill()
-            server.wait()
             for flag, port in ports.items():  # no flag moves these sockets
                 Path(f"/tmp/seaweedfs-{flag.split('.')[0]}-grpc-{port}.sock").unlink(missing_ok=True)
             give_back(*ports.values())
+
+
+@contextlib.contextmanager
+def minio(program: Path) -> Iterator[str]:
+    """Like seaweedfs. The bucket has versioning, can take an Object Lock rule, and is also at BUCKET.localhost."""
+    port = free_port()
+    endpoint = f"http://{HOST}:{port}"
+    variables = {"MINIO_ROOT_USER": KEYS.id, "MINIO_ROOT_PASSWORD": KEYS.secret, "MINIO_SITE_REGION": REGION,
+                 "MINIO_DOMAIN": "localhost", "MINIO_BROWSER": "off", "MINIO_UPDATE": "off"}
+    with tempfile.TemporaryDirectory(prefix="minio-") as folder:
+        try:
+            with _serving([str(program), "server", "--quiet", f"--address={HOST}:{port}", f"{folder}/data"], folder,
+                          variables, endpoint, {"x-amz-bucket-object-lock-enabled": "true"}):
+                yield endpoint
+        finally:
+            give_back(port)

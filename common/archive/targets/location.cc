@@ -4,10 +4,13 @@
 #include <unistd.h>
 
 #include <algorithm>
+#include <array>
 #include <cstdlib>
 #include <initializer_list>
+#include <utility>
 
 #include "absl/strings/ascii.h"
+#include "absl/strings/match.h"
 #include "common/base/printable.h"
 #include "common/io/settings_file.h"
 
@@ -41,20 +44,92 @@ std::string_view WithoutFinalSlashes(std::string_view text) {
   return text;
 }
 
-StatusOr<std::string> BucketUrl(std::string_view endpoint, std::string_view bucket,
-                                std::string_view region) {
+// The partitions of AWS's SDKs, by how their regions begin.
+std::string_view AwsDomain(std::string_view region) {
+  constexpr std::array<std::pair<std::string_view, std::string_view>, 6> kDomains = {{
+      {"cn-", "amazonaws.com.cn"},
+      {"eusc-", "amazonaws.eu"},
+      {"us-iso-", "c2s.ic.gov"},
+      {"us-isob-", "sc2s.sgov.gov"},
+      {"us-isof-", "csp.hci.ic.gov"},
+      {"eu-isoe-", "cloud.adc-e.uk"},
+  }};
+  for (const auto& [start, domain] : kDomains) {
+    if (region.starts_with(start)) return domain;
+  }
+  return "amazonaws.com";
+}
+
+// Returns the flag's URL, or that of the service's variable or the general one, or "" for AWS's.
+StatusOr<std::string> ChooseEndpoint(std::string url, const char* service_variable) {
+  const char* source = "--archive-endpoint";
+  if (!absl::EqualsIgnoreCase(FirstSet("", {"AWS_IGNORE_CONFIGURED_ENDPOINT_URLS"}), "true")) {
+    for (const char* const variable : {service_variable, "AWS_ENDPOINT_URL"}) {
+      if (url.empty()) source = variable;
+      url = FirstSet(url, {variable});
+    }
+  }
+  const std::string_view endpoint = WithoutFinalSlashes(url);
+  if (url.empty() || ((endpoint.starts_with("http://") || endpoint.starts_with("https://")) &&
+                      IsAlnumOr(endpoint.substr(endpoint.find("//") + 2), "-._:[]"))) {
+    return std::string(endpoint);
+  }
+  return BadLocation(fmt::format("{} must be http://HOST[:PORT] or https://HOST[:PORT]", source));
+}
+
+Status ResolveBucketUrl(const TargetFlags& flags, std::string_view bucket, Location& location) {
+  COPPICE_ASSIGN_OR_RETURN(const std::string endpoint,
+                           ChooseEndpoint(flags.endpoint, "AWS_ENDPOINT_URL_S3"));
   if (endpoint.empty()) {
+    const std::string host = fmt::format("s3.{}.{}", location.region, AwsDomain(location.region));
     // AWS's wildcard certificate does not cover a bucket with a dot.
-    return bucket.find('.') == std::string_view::npos
-               ? fmt::format("https://{}.s3.{}.amazonaws.com", bucket, region)
-               : fmt::format("https://s3.{}.amazonaws.com/{}", region, bucket);
+    location.bucket_url = bucket.find('.') == std::string_view::npos
+                              ? fmt::format("https://{}.{}", bucket, host)
+                              : fmt::format("https://{}/{}", host, bucket);
+    return OkStatus();
   }
-  endpoint = WithoutFinalSlashes(endpoint);
-  if (!(endpoint.starts_with("http://") || endpoint.starts_with("https://")) ||
-      !IsAlnumOr(endpoint.substr(endpoint.find("//") + 2), "-._:[]")) {
-    return BadLocation("--archive-endpoint must be http://HOST[:PORT] or https://HOST[:PORT]");
+  location.bucket_url = fmt::format("{}/{}", endpoint, bucket);
+  if (absl::StartsWithIgnoreCase(endpoint.substr(endpoint.find("//") + 2),
+                                 fmt::format("{}.", bucket))) {
+    location.host_url = endpoint;
   }
-  return fmt::format("{}/{}", endpoint, bucket);
+  return OkStatus();
+}
+
+// A portable package's libcurl knows only the path of the system that built it.
+std::string SystemCaBundle() {
+  for (const char* const path : {"/etc/ssl/certs/ca-certificates.crt",
+                                 "/etc/pki/tls/certs/ca-bundle.crt", "/etc/ssl/ca-bundle.pem"}) {
+    if (access(path, R_OK) == 0) return path;
+  }
+  return {};
+}
+
+StatusOr<Trust> ChooseTrust(const std::string& flag) {
+  const std::string bundle = FirstSet(flag, {"AWS_CA_BUNDLE"});
+  if (bundle.empty()) return Trust{SystemCaBundle()};
+  const Status readable = io::ReadSettingsFile(bundle).status();
+  if (!readable.ok())
+    return Annotate(readable, flag.empty() ? "AWS_CA_BUNDLE" : "--archive-cacert");
+  return Trust{bundle, /*exclusive=*/true};
+}
+
+Status ResolveWebIdentity(const TargetFlags& flags, Location& location) {
+  WebIdentity& identity = location.web_identity;
+  identity.role_arn = FirstSet("", {"AWS_ROLE_ARN"});
+  if (identity.role_arn.empty()) {
+    return BadLocation("AWS_WEB_IDENTITY_TOKEN_FILE needs AWS_ROLE_ARN");
+  }
+  identity.session_name = FirstSet("", {"AWS_ROLE_SESSION_NAME"}, "coppice");
+  COPPICE_ASSIGN_OR_RETURN(identity.sts_url, ChooseEndpoint("", "AWS_ENDPOINT_URL_STS"));
+  // The private CA of an S3 endpoint has not signed the certificate of AWS's STS.
+  COPPICE_ASSIGN_OR_RETURN(identity.trust,
+                           ChooseTrust(identity.sts_url.empty() ? "" : flags.cacert));
+  if (identity.sts_url.empty()) {
+    identity.sts_url =
+        fmt::format("https://sts.{}.{}", location.region, AwsDomain(location.region));
+  }
+  return identity.CurrentToken().status();
 }
 
 Status ResolveCredentials(const TargetFlags& flags, Location& location) {
@@ -67,22 +142,16 @@ Status ResolveCredentials(const TargetFlags& flags, Location& location) {
           ? FirstSet(flags.credentials_file, {"AWS_SHARED_CREDENTIALS_FILE"})
           : flags.credentials_file;
   if (!location.credentials_file.empty()) return location.CurrentCredentials().status();
-  if (location.credentials.key_id.empty()) {
-    return BadLocation(
-        "an archive in S3 needs credentials: give --archive-credentials-file, or set "
-        "AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY");
+  if (!location.credentials.key_id.empty()) {
+    const Status checked = CheckCredentials(location.credentials);
+    return checked.ok() ? checked : Annotate(checked, "AWS's environment variables");
   }
-  const Status checked = CheckCredentials(location.credentials);
-  return checked.ok() ? checked : Annotate(checked, "AWS's environment variables");
-}
-
-// A portable package's libcurl knows only the path of the system that built it.
-std::string SystemCaBundle() {
-  for (const char* const path : {"/etc/ssl/certs/ca-certificates.crt",
-                                 "/etc/pki/tls/certs/ca-bundle.crt", "/etc/ssl/ca-bundle.pem"}) {
-    if (access(path, R_OK) == 0) return path;
-  }
-  return {};
+  location.web_identity.token_file = FirstSet("", {"AWS_WEB_IDENTITY_TOKEN_FILE"});
+  if (!location.web_identity.token_file.empty()) return ResolveWebIdentity(flags, location);
+  return BadLocation(
+      "an archive in S3 needs credentials: give --archive-credentials-file, or set "
+      "AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or AWS_WEB_IDENTITY_TOKEN_FILE and "
+      "AWS_ROLE_ARN");
 }
 
 StatusOr<Location> ResolveS3(std::string_view path, const TargetFlags& flags) {
@@ -104,11 +173,8 @@ StatusOr<Location> ResolveS3(std::string_view path, const TargetFlags& flags) {
     return BadLocation(
         fmt::format("--archive-region: \"{}\" is not a region", Printable(location.region)));
   }
-  COPPICE_ASSIGN_OR_RETURN(location.bucket_url, BucketUrl(flags.endpoint, bucket, location.region));
-  location.cacert = flags.cacert.empty() ? SystemCaBundle() : flags.cacert;
-  const Status readable =
-      flags.cacert.empty() ? OkStatus() : io::ReadSettingsFile(flags.cacert).status();
-  if (!readable.ok()) return Annotate(readable, "--archive-cacert");
+  COPPICE_RETURN_IF_ERROR(ResolveBucketUrl(flags, bucket, location));
+  COPPICE_ASSIGN_OR_RETURN(location.trust, ChooseTrust(flags.cacert));
   COPPICE_RETURN_IF_ERROR(ResolveCredentials(flags, location));
   return location;
 }
@@ -125,6 +191,14 @@ StatusOr<Location> Location::Resolve(const TargetFlags& flags) {
     return BadLocation("an archive is a directory, file:///PATH or s3://BUCKET/PREFIX");
   }
   return Location{.directory = std::string(WithoutFinalSlashes(url))};
+}
+
+StatusOr<std::string> WebIdentity::CurrentToken() const {
+  StatusOr<std::string> token = io::ReadSettingsFile(token_file);
+  if (!token.ok()) return Annotate(token.status(), "AWS_WEB_IDENTITY_TOKEN_FILE");
+  absl::StripAsciiWhitespace(&*token);
+  if (token->empty()) return BadLocation("AWS_WEB_IDENTITY_TOKEN_FILE: the file is empty");
+  return token;
 }
 
 StatusOr<S3Credentials> Location::CurrentCredentials() const {

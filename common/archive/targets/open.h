@@ -9,7 +9,8 @@
 namespace coppice::archive {
 
 // Returns the target at `location`, without contacting it. An S3 request that fails for a passing
-// reason is made up to `attempts` times. `disk` outlives the target. Thread: main's.
+// reason is made up to `attempts` times. `disk` is the real file system, and outlives the target.
+// Thread: main's.
 std::shared_ptr<Target> OpenTarget(const Location& location, io::Disk& disk, int attempts = 1);
 
 }  // namespace coppice::archive

@@ -5,6 +5,7 @@
 #include <vector>
 
 #include "common/base/status.h"
+#include "common/base/time.h"
 
 // The texts that an S3 client reads and writes. Pure.
 namespace coppice::archive {
@@ -22,12 +23,25 @@ Status CheckCredentials(const S3Credentials& credentials);
 // One response of ListObjectsV2.
 struct S3Page {
   std::vector<std::string> keys;
-  std::string next;  // the continuation token; empty on the last page
+  std::vector<std::string> folders;  // the common prefixes
+  std::string next;                  // the continuation token; empty on the last page
 };
 StatusOr<S3Page> ParseListing(std::string_view xml);
 
-// Returns the text of the first such element, or "".
-std::string XmlElement(std::string_view xml, std::string_view element);
+// The error document of S3 or STS. The code is empty if `xml` is no such document.
+struct S3Error {
+  std::string code{};
+  std::string message{};
+};
+S3Error ParseError(std::string_view xml);
+
+// The response of STS's AssumeRoleWithWebIdentity.
+struct S3Session {
+  S3Credentials credentials;
+  Micros expires = 0;  // since 1970
+};
+StatusOr<S3Session> ParseSession(std::string_view xml);
+
 // Percent-encodes as Signature Version 4 requires.
 std::string UriEncode(std::string_view text, bool keep_slashes);
 

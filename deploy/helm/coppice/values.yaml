@@ -192,6 +192,10 @@ archive:
   credentialsSecret: ""
   # Or one with the keys AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY and optionally AWS_SESSION_TOKEN, read at a pod's start.
   envSecret: ""
+  # Or, on EKS, an IAM role. The chart creates the service account NAME-learner, and annotates it with the role.
+  roleArn: ""
+  # Or a service account of your own, whose pods get AWS_WEB_IDENTITY_TOKEN_FILE and AWS_ROLE_ARN.
+  existingServiceAccount: ""
   # A Secret with the key ca.crt, which verifies the endpoint. Empty selects the public CAs.
   caSecret: ""
 

@@ -123,11 +123,11 @@ values over to later ones. */}}
 {{- define "coppice.checkArchive" -}}
 {{- $archive := .Values.archive }}
 {{- if $archive.existingClaim }}
-{{- range list "url" "endpoint" "region" "credentialsSecret" "envSecret" "caSecret" }}
+{{- range list "url" "endpoint" "region" "credentialsSecret" "envSecret" "roleArn" "existingServiceAccount" "caSecret" }}
 {{- if get $archive . }}{{ fail (printf "archive.%s is for S3, so it cannot be used with archive.existingClaim" .) }}{{ end }}
 {{- end }}
-{{- else if eq (empty $archive.credentialsSecret) (empty $archive.envSecret) }}
-{{- fail "archive.url needs exactly one of archive.credentialsSecret and archive.envSecret" }}
+{{- else if ne 1 (list $archive.credentialsSecret $archive.envSecret $archive.roleArn $archive.existingServiceAccount | compact | len) }}
+{{- fail "archive.url needs exactly one of archive.credentialsSecret, archive.envSecret, archive.roleArn and archive.existingServiceAccount" }}
 {{- end }}
 {{- with .Values.learners }}
 {{- if lt (ternary .autoscaling.minReplicas .replicas .autoscaling.enabled | int) (int $archive.learners) }}

@@ -11,6 +11,11 @@ metadata:
   {{- end }}
 spec:
   automountServiceAccountToken: false
+  {{- if include "coppice.archives" . }}
+  {{- with $.Values.archive.existingServiceAccount | default (and $.Values.archive.roleArn (printf "%s-learner" (include "coppice.name" $))) }}
+  serviceAccountName: {{ quote . }}
+  {{- end }}
+  {{- end }}
   # A Service named coppice or etcd would otherwise set variables that the servers read as flags.
   enableServiceLinks: false
   securityContext: {{- toYaml $.Values.podSecurityContext | nindent 4 }}
