@@ -77,6 +77,12 @@ XmlTree ParseXml(std::string_view xml) {
   return tree;
 }
 
+std::string_view Unquoted(std::string_view value) {
+  const bool quoted = value.size() >= 2 && value.front() == value.back() &&
+                      (value.front() == '"' || value.front() == '\'');
+  return quoted ? value.substr(1, value.size() - 2) : value;
+}
+
 std::string XmlText(const XmlTree& tree, const std::string& path) {
   const auto child = tree.get_child_optional(path);
   return child ? std::string(absl::StripAsciiWhitespace(child->data())) : "";
@@ -92,14 +98,15 @@ StatusOr<S3Credentials> ParseCredentials(std::string_view file, std::string_view
   S3Credentials credentials;
   bool inside = false;
   for (absl::string_view line :
-       absl::StrSplit(absl::StripPrefix(ToAbsl(file), "\xef\xbb\xbf"), '\n')) {
+       absl::StrSplit(absl::StripPrefix(ToAbsl(file), "\xef\xbb\xbf"), absl::ByAnyChar("\r\n"))) {
     line = absl::StripAsciiWhitespace(line);
     if (FromAbsl(line).starts_with('[')) inside = FromAbsl(line).starts_with(heading);
     const std::size_t separator = line.find_first_of("=:");
     if (!inside || separator == absl::string_view::npos) continue;
     const std::string key =
         absl::AsciiStrToLower(absl::StripAsciiWhitespace(line.substr(0, separator)));
-    const std::string_view value = FromAbsl(absl::StripAsciiWhitespace(line.substr(separator + 1)));
+    const std::string_view value =
+        Unquoted(FromAbsl(absl::StripAsciiWhitespace(line.substr(separator + 1))));
     if (key == "aws_access_key_id") credentials.key_id = value;
     if (key == "aws_secret_access_key") credentials.secret = value;
     if (key == "aws_session_token") credentials.session_token = value;

@@ -123,6 +123,12 @@ TEST(S3Text, TheFirstColonOrEqualsSignEndsAKey) {
   EXPECT_EQ(keys.key_id + "," + keys.secret, "t:u,s=");
 }
 
+TEST(S3Text, ReadsQuotedCredentialsAndAnyLineEnds) {
+  const S3Credentials keys =
+      *ParseCredentials("[a]\raws_access_key_id = \"id\"\raws_secret_access_key = s'", "a");
+  EXPECT_EQ(keys.key_id + "," + keys.secret, "id,s'");
+}
+
 TEST(S3Text, ReadsAListingHoweverItIsSpelled) {
   const S3Page page = *ParseListing(
       " <?xml version='1.0'?>\n<ListBucketResult xmlns='http://a/b'>\n <Prefix/>\n"
