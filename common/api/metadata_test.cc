@@ -129,7 +129,7 @@ TEST(Consistency, UnknownValuesAreRefusedByNameWithWhatIsAccepted) {
   EXPECT_THAT(Refused({.consistency = "Bounded"}), HasSubstr("coppice-consistency"));
   EXPECT_THAT(Refused({.unknown = "coppice-freshness"}),
               AllOf(HasSubstr("coppice-freshness"), HasSubstr("coppice-min-revision")));
-  for (std::string_view bad : {"250", "ms", "-1s", "inf", "1,5s", "1s ", "1d", " 1s", "1S",
+  for (std::string_view bad : {"250", "ms", "-1s", "inf", "1,5s", "1s ", "1w", " 1s", "1S",
                                "99999999999999999999s", "9223372036854775807s"}) {
     EXPECT_THAT(Refused({.consistency = "bounded", .max_staleness = bad}),
                 AllOf(HasSubstr("coppice-max-staleness"), HasSubstr("250ms")))

@@ -28,16 +28,24 @@ constexpr std::string_view kConfigFileFlag = "--config-file";
 // argument can contain, stands for the empty value while CLI11 splits the arguments.
 constexpr char kEmptyValueMark = '\0';
 
-// etcd's files give durations in nanoseconds. Less than a millisecond of them is a forgotten unit.
-bool LacksTimeUnit(std::string_view text) {
-  const auto whole = ParseNumberValue<std::uint64_t>(text);
-  const double nanos =
-      whole ? static_cast<double>(*whole) : ParseNumberValue<double>(text).value_or(0);
-  return nanos > 0 && nanos < 1e6;
+// etcd's files give these durations in nanoseconds. All others need a unit.
+bool TakesNanoseconds(std::string_view flag) {
+  static constexpr std::string_view kFlags[] = {"--corrupt-check-time",
+                                                "--grpc-keepalive-interval",
+                                                "--grpc-keepalive-min-time",
+                                                "--grpc-keepalive-timeout",
+                                                "--warning-apply-duration",
+                                                "--warning-unary-request-duration",
+                                                "--watch-progress-notify-interval"};
+  return std::ranges::count(kFlags, flag) > 0;
 }
 
-std::string MissingTimeUnit(std::string_view text) {
-  return fmt::format("{0} would mean nanoseconds; add a unit, as in {0}s", TrimValue(text));
+// Whether `text` is a positive number below `limit`, without a unit.
+bool IsBareNumber(std::string_view text, double limit = std::numeric_limits<double>::infinity()) {
+  const auto whole = ParseNumberValue<std::uint64_t>(text);
+  const double number =
+      whole ? static_cast<double>(*whole) : ParseNumberValue<double>(text).value_or(0);
+  return number > 0 && number < limit;
 }
 
 }  // namespace
@@ -197,8 +205,7 @@ void CommandLine::Urls(std::string_view flag, std::vector<api::Url>& out, std::s
 void CommandLine::Duration(std::string_view flag, Micros& out, std::string_view help) {
   Parsed(flag, "DURATION", help, [&out](const std::string& text) -> std::string {
     const std::optional<Micros> duration = ParseDurationOrNanos(text);
-    if (!duration) return InvalidValue(text, "a duration such as 250ms, 2s or 1.5h");
-    if (LacksTimeUnit(text)) return MissingTimeUnit(text);
+    if (!duration) return InvalidValue(text, "a duration such as 250ms, 2s, 1.5h or 30d");
     out = *duration;
     return {};
   });
@@ -366,11 +373,12 @@ std::vector<Setting> CommandLine::Resolve(std::vector<Setting> settings) {
     }
     if (!flag->alias_of.empty()) setting.flag = flag->alias_of;
     HandleStrayCharacters(setting);
-    // Only the servers, which have a configuration file, log warnings. Tools refuse the value.
-    if (Find(kConfigFileFlag) != nullptr && Find(setting.flag)->type == "DURATION" &&
-        LacksTimeUnit(setting.value)) {
+    // Less than a millisecond is a forgotten unit, but etcd starts with it.
+    if (Find(setting.flag)->type == "DURATION" && TakesNanoseconds(setting.flag) &&
+        IsBareNumber(setting.value, 1e6)) {
       warnings_.push_back(
-          fmt::format("{} has no effect: {}", setting.origin, MissingTimeUnit(setting.value)));
+          fmt::format("{0} has no effect: {1} would mean nanoseconds; add a unit, as in {1}s",
+                      setting.origin, setting.value));
       continue;
     }
     std::erase_if(kept, [&](const Setting& earlier) {
@@ -393,6 +401,10 @@ std::string CommandLine::Apply(const std::vector<Setting>& settings) const {
     if (setting.nested) return setting.origin + ": expected a value or a list of values";
     const Flag& flag = *Find(setting.flag);
     if (setting.value.empty() && flag.kind != Kind::kText && flag.kind != Kind::kSwitch) continue;
+    if (flag.type == "DURATION" && !TakesNanoseconds(flag.name) && IsBareNumber(setting.value)) {
+      return fmt::format("{}: {} has no unit; add one, as in 500ms, 90s, 12h or 30d",
+                         setting.origin, setting.value);
+    }
     const std::string error = flag.parse(setting.value);
     if (!error.empty()) return fmt::format("{}: {}", setting.origin, error);
   }

@@ -53,17 +53,27 @@ TEST(CommandLine, EmptyValueDoesNotConsumeTheNextArgument) {
   }
 }
 
-TEST(CommandLine, ADurationWithoutAUnitWarnsAndKeepsTheDefault) {
+TEST(CommandLine, OurDurationsNeedAUnit) {
+  for (const std::string key : {"hang-timeout", "shutdown-delay", "max-connection-age"}) {
+    for (const std::string value : {"5", "0.5", "2592000", "2.592e+06", "5000000000"}) {
+      const auto refusal = testing::AllOf(HasSubstr(key), HasSubstr("has no unit"));
+      EXPECT_THAT(TestProgram().ParseFile(key + ": " + value), refusal);
+      EXPECT_THAT(TestProgram().Parse({("--" + key).c_str(), value.c_str()}), refusal);
+    }
+    EXPECT_EQ(TestProgram().ParseFile(key + ": 30d"), "");
+  }
+}
+
+TEST(CommandLine, EtcdsDurationWithoutAUnitWarnsAndKeepsTheDefault) {
   for (const std::string key :
-       {"hang-timeout", "watch-progress-notify-interval", "shutdown-delay"}) {
+       {"watch-progress-notify-interval", "grpc-keepalive-interval", "grpc-keepalive-min-time",
+        "grpc-keepalive-timeout", "warning-apply-duration", "warning-unary-request-duration"}) {
     for (const char* value : {": 5", ": '5'", ": 0.5", ": 600_000", ": 5e3"}) {
       TestProgram program;
       ASSERT_EQ(program.ParseFile(key + value), "");
       EXPECT_THAT(program.line.warnings(),
                   ElementsAre(testing::AllOf(HasSubstr(key), HasSubstr("add a unit"))));
-      EXPECT_EQ(program.flags.hang_timeout, CommonFlags().hang_timeout);
       EXPECT_EQ(program.flags.watch_progress_interval, CommonFlags().watch_progress_interval);
-      EXPECT_EQ(program.flags.shutdown_delay, CommonFlags().shutdown_delay);
     }
   }
 }
@@ -163,14 +173,14 @@ peer-transport-security:
 }
 
 TEST(ConfigFile, AcceptsCommonSpellings) {
-  for (const char* yaml :
-       {"\xef\xbb\xbfname: a\r\nshutdown-delay: 2s\r\n", "name: a\rshutdown-delay: 2s\r",
-        "---\nName: a\nshutdown-delay: 2e+09\n---\n",
-        R"({"name": "a", "shutdown-delay": 2000000000},)"}) {
+  for (const char* yaml : {"\xef\xbb\xbfname: a\r\nwatch-progress-notify-interval: 2s\r\n",
+                           "name: a\rwatch-progress-notify-interval: 2s\r",
+                           "---\nName: a\nwatch-progress-notify-interval: 2e+09\n---\n",
+                           R"({"name": "a", "watch-progress-notify-interval": 2000000000},)"}) {
     TestProgram program;
     EXPECT_EQ(program.ParseFile(yaml), "");
     EXPECT_EQ(program.flags.name, "a") << yaml;
-    EXPECT_EQ(program.flags.shutdown_delay, 2 * kSecond) << yaml;
+    EXPECT_EQ(program.flags.watch_progress_interval, 2 * kSecond) << yaml;
     EXPECT_THAT(program.line.warnings(), ElementsAre()) << yaml;
   }
 }

@@ -51,7 +51,17 @@ TEST(FlagValues, Durations) {
                            "90000000999ns", "90000000000", "9e+10"}) {
     EXPECT_EQ(ParseDurationOrNanos(text), 90 * kSecond) << text;
   }
-  for (const char* text : {"", "s", "5 s", "1d", "-1ns", "-5", "inf", "876001h", "1.5"}) {
+  for (const char* text : {"", "s", "5 s", "-1ns", "-5", "inf", "876001h", "1.5"}) {
+    EXPECT_EQ(ParseDurationOrNanos(text), std::nullopt) << text;
+  }
+}
+
+TEST(FlagValues, ADayIs24Hours) {
+  for (const char* text : {"1.5d", "+1d12h", "1d11h60m", "0d36h", ".5d24h"}) {
+    EXPECT_EQ(ParseDurationOrNanos(text), kSecond * 36 * 3600) << text;
+  }
+  for (const char* text : {"d", ".d", "-1d", "1d-1h", "1d+1h", "1d0", "1d5", "1dd", "1d1d", "1h1d",
+                           "1dinf", "1 d", "1D", "1day", "36501d", "99999999999999999999d"}) {
     EXPECT_EQ(ParseDurationOrNanos(text), std::nullopt) << text;
   }
 }
