@@ -13,7 +13,8 @@ namespace coppice::ctl {
 using BackupSink = std::function<Status(std::string_view)>;
 
 // Writes what `source` makes to standard output, or to a file that gets the name `path` once it is
-// whole and synced. Blocks.
+// whole and synced. Several processes may write the same path at once. It first deletes the
+// temporary files that interrupted writers have left in the directory. Blocks.
 Status SaveBackup(const std::string& path, bool to_stdout,
                   const std::function<Status(const BackupSink&)>& source);
 Outcome RequireRedirectedStdout();

@@ -22,6 +22,7 @@
 #include "common/api/urls.h"
 #include "common/backup/etcd_reader.h"
 #include "common/backup/sha256.h"
+#include "common/backup/succession.h"
 #include "common/io/disk/posix_disk.h"
 #include "common/mvcc/rocksdb/rocksdb_engine.h"
 #include "common/process/data_dir/initial_cluster.h"
@@ -221,9 +222,15 @@ class SnapshotStatusCommand final : public Command {
   std::string name() const override { return "snapshot status"; }
   std::string usage() const override { return "<filename>"; }
   std::string summary() const override { return "Checks a backup, and says what is in it"; }
+  void AddFlags(FlagSet& flags) override {
+    flags.Text("continued-by", &newer_,
+               "print nothing, and fail unless this other backup is a later state of its history");
+    flags.RequireSingleValue();
+  }
   Outcome Run(Context& context, const std::vector<std::string>& arguments) override {
     std::string path;
     if (Outcome failed = FileOf(arguments, "status", path)) return failed;
+    if (!newer_.empty()) return RequireContinued(path);
     const auto file = Backup::Open(path, EtcdReader::Hash::kIfThere);
     if (!file.ok()) return Named(path, file.status());
     const auto summary = (*file)->reader().Summarize();
@@ -231,6 +238,31 @@ class SnapshotStatusCommand final : public Command {
     return context.printer.Snapshot(
         {summary->hash, summary->revision, summary->keys, summary->bytes, summary->version});
   }
+
+ private:
+  static StatusOr<backup::BackupPoint> PointOf(const std::string& path) {
+    COPPICE_ASSIGN_OR_RETURN(const auto file, Backup::Open(path, EtcdReader::Hash::kNeeded));
+    return backup::ReadBackupPoint(file->reader());
+  }
+
+  // The backup job relies on the exit status for a corrupt file, and on "does not continue".
+  Outcome RequireContinued(const std::string& path) const {
+    const auto older = PointOf(path);
+    if (older.status().code() == StatusCode::kDataLoss) {
+      return Failure{kExitInvalidInput, Named(path, older.status())->message};
+    }
+    if (!older.ok()) return Named(path, older.status());
+    const auto newer = PointOf(newer_);
+    if (!newer.ok()) return Named(newer_, newer.status());
+    const backup::Succession succession = backup::JudgeSuccession(*older, *newer);
+    if (succession == backup::Succession::kContinues) return {};
+    return Error(fmt::format("{} does not continue {}: {}", newer_, path,
+                             succession == backup::Succession::kBehind
+                                 ? "its revision is lower"
+                                 : "they do not name the same history"));
+  }
+
+  std::string newer_;
 };
 
 class RestoreCommand final : public Command {

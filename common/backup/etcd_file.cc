@@ -10,6 +10,7 @@
 #include "common/mvcc/lease_index.h"
 #include "common/mvcc/meta.h"
 #include "common/mvcc/rows.h"
+#include "common/replica/lineage.h"
 #include "common/replica/read_lease/prefixes.h"
 
 namespace coppice::backup {
@@ -39,7 +40,7 @@ class EtcdFile::Pass {
     AddEmpty("alarm");
     for (const std::string_view name : kAuthBuckets) COPPICE_RETURN_IF_ERROR(AddKept(name));
     AddEmpty("cluster");
-    COPPICE_RETURN_IF_ERROR(AddReadLeases());
+    COPPICE_RETURN_IF_ERROR(AddCoppiceBucket());
     bolt_.BeginBucket(kKeyBucket);
     return OkStatus();
   }
@@ -102,15 +103,27 @@ class EtcdFile::Pass {
     return OkStatus();
   }
 
-  Status AddReadLeases() {
-    return rows_.Scan(Family::kMeta, replica::kLeasedPrefixesKey, "", [this](auto key, auto list) {
-      if (key == replica::kLeasedPrefixesKey) {
-        bolt_.BeginBucket(kCoppiceBucket);
-        bolt_.Put(kReadLeasesRow, list);
-        bolt_.EndBucket();
-      }
+  Status ReadMetaRow(std::string_view name, std::string& out) const {
+    return rows_.Scan(Family::kMeta, name, "", [&](auto key, auto value) {
+      if (key == name) out = value;
       return false;
     });
+  }
+
+  Status AddCoppiceBucket() {
+    std::string terms;
+    std::string read_leases;
+    COPPICE_RETURN_IF_ERROR(ReadMetaRow(replica::kTermStartsKey, terms));
+    COPPICE_RETURN_IF_ERROR(ReadMetaRow(replica::kLeasedPrefixesKey, read_leases));
+    if (terms.empty() && read_leases.empty()) return OkStatus();
+    bolt_.BeginBucket(kCoppiceBucket);
+    if (!terms.empty()) {
+      bolt_.Put(kLineageRow, replica::EncodeLineage({.terms = replica::DecodeTermStarts(terms),
+                                                     .last = {applied_.applied, applied_.term}}));
+    }
+    if (!read_leases.empty()) bolt_.Put(kReadLeasesRow, read_leases);
+    bolt_.EndBucket();
+    return OkStatus();
   }
 
   Status End() {

@@ -35,6 +35,7 @@ constexpr std::string_view kKeptPrefix = "etcd/";
 // Coppice's own bucket, which etcd and releases before 0.4 ignore. It is absent if it has no row.
 constexpr std::string_view kCoppiceBucket = "coppice";
 constexpr std::string_view kReadLeasesRow = "readLeases";  // replica::EncodeLeasedPrefixes
+constexpr std::string_view kLineageRow = "lineage";        // replica::EncodeLineage
 
 // In `meta`.
 constexpr std::string_view kScheduledCompaction = "scheduledCompactRev";

@@ -201,7 +201,7 @@ def a_directory_with_a_stray_character_keeps_working():
 
 
 def data_and_backups_are_private():
-    pathlib.Path("backup.db.part").touch()
+    pathlib.Path("backup.db").touch()
     save_backup()
     coppicectl("snapshot", "restore", "backup.db", "--name=a")
     voter, learner = Node("a"), Node("l")

@@ -158,6 +158,7 @@ def maintain_and_restore(block, shell):
     shell.run_all(block("backup-and-restore", "snapshot save") + block("backup-and-restore", "--stdout"))
     shell.stop(*voters)
     assert "applied index" in shell.run_all(block("backup-and-restore", "save --data-dir"))
+    shell.run_all(block("backup-and-restore", "--continued-by"))
     shell.run_all(for_voters(*block("backup-and-restore", "snapshot restore")))
     start_voters(shell, block("backup-and-restore", "coppice-voter"))
     count = shell.retry(*block("backup-and-restore", "--count-only"))

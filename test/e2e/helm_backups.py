@@ -1,4 +1,4 @@
-"""Checks of the chart's backup script that need no Kubernetes. helm.py runs them."""
+"""Checks the chart's backup script on a full volume, without Kubernetes. helm.py runs it."""
 
 import base64
 import os
@@ -25,29 +25,10 @@ def run(folder, cluster, *command, keep=2, text="", fails=False):
 
 
 def back_up(folder, cluster, **options):
-    """Returns whether the rotation was skipped, and the backups."""
+    """Returns whether the job warned of lost data, and the backups."""
     time.sleep(1)  # File names have a resolution of one second.
     log = run(folder, cluster, "bash", CHART / "files" / "backup.sh", **options)
-    return "rotation skipped" in log, sorted(folder.glob("backup-*.db"))
-
-
-def an_empty_cluster_does_not_rotate_older_backups_away():
-    with tempfile.TemporaryDirectory() as name:
-        folder = Path(name)
-        with harness.coppice(1) as cluster:
-            run(folder, cluster, "coppicectl", "put", "a", "b")
-            (folder / "backup-0.db").write_text("A corrupt file does not block the rotation.")
-            back_up(folder, cluster)
-            skipped, good = back_up(folder, cluster)
-            assert not skipped and len(good) == 2 and not (folder / "backup-0.db").exists(), good
-        with harness.coppice(1) as cluster:
-            for count in (3, 4):
-                skipped, files = back_up(folder, cluster)
-                assert skipped and len(files) == count and (folder / "latest.db").samefile(good[-1]), files
-            for file in good:
-                file.unlink()
-            skipped, files = back_up(folder, cluster)
-            assert not skipped and len(files) == 2 and (folder / "latest.db").samefile(files[-1]), files
+    return "may have lost its data" in log, sorted(folder.glob("backup-*.db"))
 
 
 def a_full_volume_rotates_but_keeps_the_last_good_backup():
@@ -83,11 +64,16 @@ def fill_a_volume(folder):
     with harness.coppice(1) as cluster:
         assert back_up(folder, cluster, keep=12, fails=True) == (True, files)
 
-        # A backup that is much larger than the last one gets its room too.
+        # A backup that is much larger than the last one gets its room too, but not that of the old cluster's last.
         (folder / "other").unlink()
         grow(cluster, 11)
         _, after = back_up(folder, cluster, keep=12)
         assert after[-2] == files[-1] and len(after) <= len(files) and latest.samefile(after[-1]), after
+
+        # Nor does a later one.
+        use_up_the_space()
+        assert back_up(folder, cluster, keep=12, fails=True)[1] == after[-2:]
+        (folder / "other").unlink()
 
         # The newest backup is corrupt, and the next cannot fit.
         with after[-1].open("r+b") as file:
@@ -98,7 +84,7 @@ def fill_a_volume(folder):
         assert latest.samefile(after[-2]) and not list(folder.glob("*.part"))
 
 
-CASES = [an_empty_cluster_does_not_rotate_older_backups_away, a_full_volume_rotates_but_keeps_the_last_good_backup]
+CASES = [a_full_volume_rotates_but_keeps_the_last_good_backup]
 
 if __name__ == "__main__":
     fill_a_volume(Path(sys.argv[1]))

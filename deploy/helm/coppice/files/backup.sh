@@ -1,5 +1,6 @@
 #!/usr/bin/env bash
 # Saves a backup in the current directory, links latest.db to it, and keeps the newest $KEEP, or as many as fit.
+# It rotates within one history: the last backups of a lost or replaced cluster move to the folder kept.
 # With $METRICS_FILE, it records the time of the last success there, for node_exporter's textfile collector.
 # The chart's CronJob runs this script, and the packages install it as coppice-backup.
 set -euo pipefail
@@ -29,17 +30,22 @@ revision_of() { coppicectl snapshot status "$1" -w json | revision_in; }
 
 free_bytes() { echo $(($(stat -f -c '%a * %S' .))); }
 
-# A cluster that was installed again on empty volumes must not replace the backups of the old one.
+# Whether $1 has a higher revision than the cluster, which may then have lost its data.
 is_ahead() {
   local old_revision
   [ -e "$1" ] && old_revision=$(revision_of "$1") && ((old_revision > revision)) || return 1
-  echo "warning: rotation skipped: the cluster has revision $revision, but the older $(realpath "$1") has" \
-    "$old_revision. The cluster may have lost its data. Restore a backup, or delete those of the old cluster." >&2
+  echo "warning: the cluster has revision $revision, but the older $(realpath "$1") has $old_revision." \
+    "The cluster may have lost its data. Restore a backup, or delete those of the old cluster." >&2
 }
 
-# Deletes the oldest backups until $1 bytes are free, but never the last good one. Fails if it deleted none.
+# Whether $1 is corrupt, or $2 is a later state of its history. If not, $reason says why.
+is_redundant() {
+  reason=$(coppicectl snapshot status "$1" --continued-by="$2" 2>&1) || (($? == 3))
+}
+
+# Deletes the oldest backups until $1 bytes are free, but never the last good one of a history. Fails if it deleted none.
 make_room() {
-  local files=(backup-*.db) old i status=1
+  local files=(kept/backup-*.db backup-*.db) old i status=1
   (($(free_bytes) < $1)) || return 1
   revision=$(coppicectl get any-key --consistency=serializable --count-only -w fields | sed -n 's/^"Revision" : //p')
   [ -n "$revision" ] || return 1
@@ -50,22 +56,37 @@ make_room() {
     # If no file can be verified, the fault may not be in the files.
     ((i >= 0)) && ln -sfn "${files[i]}" latest.db || return 1
   fi
-  if is_ahead latest.db; then return 1; fi
-  for old in "${files[@]}"; do
-    if [ "$old" -ef latest.db ]; then continue; fi
-    if (($(free_bytes) >= $1)) || is_ahead "$old"; then break; fi
+  for i in "${!files[@]}"; do
+    old=${files[i]}
+    if (($(free_bytes) >= $1)); then break; fi
+    if [ "$old" -ef latest.db ] || is_ahead "$old"; then continue; fi
+    is_redundant "$old" "${files[i + 1]-latest.db}" || is_redundant "$old" latest.db || continue
     rm -f -- "$old" && status=0 && echo "warning: deleted $old early, because the volume is full" >&2
   done
   return $status
 }
 
+# Deletes $1 if the new backup continues it. A backup of another history moves to kept, where rotation does not reach.
+expire() {
+  if is_redundant "$1" "$file"; then
+    rm -fv -- "$1"
+  elif [[ $reason == *"does not continue"* ]]; then
+    mkdir -p kept
+    mv -- "$1" kept/
+    if [ "$(readlink latest.db)" = "$1" ]; then ln -sfn "kept/$1" latest.db; fi
+    echo "warning: ${reason#Error: }. Moved the older one to $PWD/kept; delete it when you no longer need it." >&2
+  else
+    echo "warning: cannot rotate $1: ${reason#Error: }" >&2
+  fi
+}
+
 [ -e "${METRICS_FILE-}" ] || record_success_at 0
-rm -f -- backup-*.db.part  # left by a job that was killed
+# A killed job's temporary file must not cost a backup its room. A running writer has locked its own.
+for part in coppicectl-??????.part backup-*.db.part; do flock -n "$part" rm -f -- "$part" || true; done
 file=backup-$(date -u +%Y%m%dT%H%M%SZ).db
 if [ -e latest.db ]; then make_room $(($(stat -L -c %s latest.db) * 11 / 10)) || true; fi
 until output=$(coppicectl snapshot save "$file" 2>&1); do
   echo "$output" >&2
-  rm -f -- "$file.part"
   [[ $output =~ "No space left on device"|"Disk quota exceeded" ]] || exit 1
   make_room $(($(free_bytes) * 3 / 2 + 1)) || exit 1
 done
@@ -73,11 +94,8 @@ echo "$output"
 
 revision=$(revision_of "$file")
 record_success_at "$(date +%s)"
+is_ahead latest.db || ln -sfn "$file" latest.db
 files=(backup-*.db)
-expired=("${files[@]:0:${#files[@]} > KEEP ? ${#files[@]} - KEEP : 0}")
-# Reading a revision reads the whole file, so this checks only latest.db, which has the highest, and the files to be deleted.
-for old in latest.db "${expired[@]}"; do
-  if is_ahead "$old"; then exit 0; fi
+for old in "${files[@]:0:${#files[@]} > KEEP ? ${#files[@]} - KEEP : 0}"; do
+  [ "$old" = "$file" ] || expire "$old"
 done
-ln -sfn "$file" latest.db
-rm -fv -- "${expired[@]}"

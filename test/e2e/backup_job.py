@@ -1,0 +1,190 @@
+#!/usr/bin/python3
+"""The scheduled backup job rotates within one history, and writers of a backup do not disturb each other."""
+
+import concurrent.futures
+import contextlib
+import os
+import queue
+import shutil
+import subprocess
+import tempfile
+import threading
+import time
+from pathlib import Path
+
+import grpc
+
+import harness
+from cluster.ctl import environment
+from harness import coppicectl
+
+SCRIPT = Path(harness.ROOT, "deploy/helm/coppice/files/backup.sh")
+
+
+def run_job(cluster):
+    """Keeps two backups. Returns the job's warnings."""
+    while Path(time.strftime("backup-%Y%m%dT%H%M%SZ.db", time.gmtime())).exists():
+        time.sleep(0.05)
+    settings = environment(KEEP="2", COPPICECTL_ENDPOINTS=cluster.endpoints("voter"),
+                           PATH=f"{os.path.abspath(harness.BIN_DIR)}:{os.environ['PATH']}")
+    done = subprocess.run(["bash", SCRIPT], env=settings, capture_output=True, text=True, check=False)
+    assert done.returncode == 0, done
+    return done.stderr
+
+
+def backups(folder="."):
+    return sorted(path.name for path in Path(folder).glob("backup-*.db"))
+
+
+def put(cluster, key, times=1):
+    for _ in range(times):
+        coppicectl(cluster.endpoints("voter"), "put", key, "value")
+
+
+def save(cluster, name):
+    coppicectl(cluster.endpoints("voter"), "snapshot", "save", name)
+
+
+@contextlib.contextmanager
+def voter_stopped(cluster):
+    """Yields its data directory."""
+    cluster.stop(["v1"])
+    yield Path(cluster.folder, "v1")
+    cluster.start("v1")
+    cluster.wait_ready(["v1"])
+
+
+def rotation_goes_on_across_restarts_and_compactions(cluster):
+    Path("backup-0.db").write_text("A corrupt file does not block the rotation.")
+    put(cluster, "a")
+    save(cluster, "backup-1.db")
+    with voter_stopped(cluster):
+        pass
+    put(cluster, "a", 2)
+    coppicectl(cluster.endpoints("voter"), "compaction", "4")
+    save(cluster, "backup-2.db")
+    assert run_job(cluster) == ""
+    assert sorted(os.listdir()) == ["backup-2.db", os.readlink("latest.db"), "latest.db"], os.listdir()
+
+
+def a_voter_that_starts_empty_leaves_the_old_backups(cluster):
+    """It has the old cluster ID, and later a higher revision."""
+    put(cluster, "precious", 2)
+    save(cluster, "backup-1.db")
+    run_job(cluster)
+    old = backups()
+    with voter_stopped(cluster) as data:
+        shutil.rmtree(data)
+    for _ in range(2):
+        assert "may have lost its data" in run_job(cluster)
+    assert backups("kept") == old and Path("latest.db").samefile(f"kept/{old[-1]}"), backups("kept")
+    put(cluster, "heartbeat", 4)
+    assert run_job(cluster) == ""
+    assert backups("kept") == old and len(backups()) == 2 and Path("latest.db").samefile(backups()[-1]), backups()
+
+
+def a_higher_revision_does_not_hide_another_history(cluster):
+    def replace(data, way):
+        shutil.rmtree(data)
+        if way == "rolled-back":
+            shutil.copytree("image", data, symlinks=True)
+        elif way == "restored":
+            coppicectl(None, "snapshot", "restore", "backup-0.db", f"--data-dir={data}")
+
+    with voter_stopped(cluster) as data:
+        shutil.copytree(data, "image", symlinks=True, ignore=shutil.ignore_patterns("RESERVE"))
+    put(cluster, "precious")
+    save(cluster, "backup-0.db")
+    for way in ("rolled-back", "restored", "empty"):
+        with voter_stopped(cluster) as data:
+            replace(data, way)
+        put(cluster, "heartbeat", 2)
+        save(cluster, f"{way}.db")
+        done = coppicectl.run(None, "snapshot", "status", "backup-0.db", f"--continued-by={way}.db")
+        assert done.returncode == 1 and "do not name the same history" in done.stderr, (way, done)
+    save(cluster, "backup-1.db")
+    assert "Moved the older one" in run_job(cluster) and backups("kept") == ["backup-0.db"]
+
+
+def a_corrupt_newer_backup_does_not_condemn_the_older(cluster):
+    save(cluster, "good.db")
+    Path("bad.db").write_bytes(Path("good.db").read_bytes()[:-1] + b"xx")
+    statuses = [coppicectl.run(None, "snapshot", "status", older, f"--continued-by={newer}").returncode
+                for older, newer in (("good.db", "good.db"), ("good.db", "bad.db"), ("bad.db", "good.db"),
+                                     ("missing.db", "good.db"))]
+    assert statuses == [0, 1, 3, 1], statuses
+
+
+@contextlib.contextmanager
+def slow_source(content):
+    """Yields a function that starts a `snapshot save` of `content`, which stalls halfway until its event is set."""
+    stalled = queue.Queue()
+
+    def snapshot(_request, context):
+        resume = threading.Event()
+        context.add_callback(resume.set)
+        pieces = [content[at:at + 64] for at in range(0, len(content), 64)]  # The last is the checksum.
+        for number, piece in enumerate(pieces):
+            if number == len(pieces) // 2:
+                stalled.put(resume)
+                resume.wait(harness.WAIT_S)
+            yield b"\x1a%c%s" % (len(piece), piece)  # SnapshotResponse.blob
+
+    def start(name):
+        process = stack.enter_context(coppicectl.start(f"127.0.0.1:{port}", "snapshot", "save", name,
+                                                       stdout=subprocess.DEVNULL))
+        stack.callback(process.kill)
+        return process, stalled.get(timeout=harness.WAIT_S)
+
+    handler = grpc.method_handlers_generic_handler(
+        "etcdserverpb.Maintenance", {"Snapshot": grpc.unary_stream_rpc_method_handler(snapshot)})
+    server = grpc.server(concurrent.futures.ThreadPoolExecutor(4), [handler])
+    port = server.add_insecure_port("127.0.0.1:0")
+    server.start()
+    with contextlib.ExitStack() as stack:
+        stack.callback(server.stop, 0)
+        yield start
+
+
+def overlapping_writers_leave_a_whole_backup(cluster):
+    save(cluster, "same.db")
+    content = Path("same.db").read_bytes()
+    with slow_source(content) as start:
+        first, resume_first = start("same.db")
+        second, resume_second = start("same.db")
+        run_job(cluster)
+        for process, resume in ((first, resume_first), (second, resume_second)):
+            resume.set()
+            assert process.wait(harness.WAIT_S) == 0 and Path("same.db").read_bytes() == content
+    assert not list(Path().glob("*.part"))
+
+
+def files_of_killed_writers_do_not_pile_up(cluster):
+    save(cluster, "first.db")
+    Path("download.part").touch()
+    with slow_source(Path("first.db").read_bytes()) as start:
+        for number in range(3):
+            process, _ = start(f"{number}.db")
+            process.kill()
+            process.wait()
+            assert len(os.listdir()) == 3, os.listdir()
+    save(cluster, "last.db")
+    assert sorted(os.listdir()) == ["download.part", "first.db", "last.db"], os.listdir()
+
+
+def in_a_new_folder(case):
+    with tempfile.TemporaryDirectory() as folder, contextlib.chdir(folder), harness.coppice(1) as cluster:
+        case(cluster)
+
+
+def main():
+    results = harness.Results()
+    results.each([rotation_goes_on_across_restarts_and_compactions, a_voter_that_starts_empty_leaves_the_old_backups,
+                  a_higher_revision_does_not_hide_another_history, a_corrupt_newer_backup_does_not_condemn_the_older,
+                  overlapping_writers_leave_a_whole_backup, files_of_killed_writers_do_not_pile_up],
+                 through=in_a_new_folder)
+    return results.close()
+
+
+if __name__ == "__main__":
+    harness.finish(main())
