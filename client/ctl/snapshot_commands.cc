@@ -376,10 +376,12 @@ class ExtractCommand final : public Command {
   std::string name() const override { return "snapshot extract"; }
   std::string usage() const override { return "<filename>"; }
   std::string summary() const override {
-    return "Puts keys that a running cluster lacks back from a backup";
+    return "Puts keys from a backup back into a running cluster";
   }
   void AddFlags(FlagSet& flags) override {
     flags_.Add(flags);
+    flags.Bool("replace", &replace_,
+               "with --prefix: also revert and delete keys, except those that have a lease");
     flags.Int("rev", &revision_, "take the keys as of this revision (default: the backup's last)");
     flags.Bool("skip-hash-check", &skip_hash_, "for a copy of an etcd server's member/snap/db");
   }
@@ -388,6 +390,9 @@ class ExtractCommand final : public Command {
     if (Outcome failed = FileOf(arguments, "extract", path)) return failed;
     if (Outcome failed = flags_.Check()) return failed;
     if (revision_ < 0) return BadArgs("--rev must be positive");
+    if (replace_ && flags_.prefix.empty()) {
+      return BadArgs("--replace needs --prefix; to replace all keys, use `snapshot restore`");
+    }
     const auto file =
         Backup::Open(path, skip_hash_ ? EtcdReader::Hash::kIgnored : EtcdReader::Hash::kNeeded);
     if (!file.ok()) return Named(path, file.status());
@@ -398,13 +403,19 @@ class ExtractCommand final : public Command {
     }
     const Status planned = PlanExtraction((*file)->reader(), flags_.prefix, revision_, recovery);
     if (!planned.ok()) return Named(path, planned);
+    if (Outcome failed = replace_ ? PlanReplacement(recovery) : Outcome()) return failed;
     if (Outcome failed = recovery.Check()) return failed;
-    return recovery.Run();
+    Outcome outcome = recovery.Run();
+    if (!outcome && !replace_ && recovery.Count(KeyRepair::State::kChanged) > 0) {
+      fmt::print("To revert changed keys and delete new ones too, use --replace with --prefix.\n");
+    }
+    return outcome;
   }
 
  private:
   RecoveryFlags flags_;
   std::int64_t revision_ = 0;
+  bool replace_ = false;
   bool skip_hash_ = false;
 };
 

@@ -2,8 +2,10 @@
 
 #include <fmt/format.h>
 
+#include <algorithm>
 #include <map>
 #include <string>
+#include <vector>
 
 #include "common/backup/etcd_rows.h"
 
@@ -73,6 +75,25 @@ Status PlanExtraction(const backup::EtcdReader& file, std::string_view prefix, R
     }
   }
   return OkStatus();
+}
+
+Outcome PlanReplacement(Recovery& recovery) {
+  std::vector<KeyRepair>& repairs = recovery.repairs();
+  const std::size_t saved = repairs.size();
+  std::size_t at = 0;
+  Outcome failed = recovery.reader().List([&](const std::string& key, Revision modified) {
+    while (at < saved && repairs[at].key < key) ++at;
+    if (at < saved && repairs[at].key == key) {
+      repairs[at].expected = modified;
+    } else {
+      repairs.push_back({.key = key, .expected = modified, .remove = true});
+    }
+  });
+  if (failed) return failed;
+  std::ranges::inplace_merge(repairs, repairs.begin() + static_cast<std::ptrdiff_t>(saved), {},
+                             &KeyRepair::key);
+  for (KeyRepair& repair : repairs) repair.spares_leased = true;
+  return {};
 }
 
 }  // namespace coppice::ctl

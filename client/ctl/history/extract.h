@@ -12,4 +12,8 @@ namespace coppice::ctl {
 Status PlanExtraction(const backup::EtcdReader& file, std::string_view prefix, Revision revision,
                       Recovery& recovery);
 
+// Extends that plan to the keys that the cluster has under the prefix: each is reverted to the
+// backup's value or deleted, unless it has a lease or changes after this call has listed it.
+Outcome PlanReplacement(Recovery& recovery);
+
 }  // namespace coppice::ctl

@@ -17,6 +17,9 @@ KeyRepair::State JudgeRepair(const KeyRepair& repair, std::string_view value,
                                        : !repair.remove && current->value() == value &&
                                              current->lease() == repair.lease;
   if (same) return KeyRepair::State::kUnneeded;
+  if (repair.spares_leased && current != nullptr && current->lease() != 0) {
+    return KeyRepair::State::kLeased;
+  }
   const Revision modified = current == nullptr ? 0 : current->mod_revision();
   return modified == repair.expected ? KeyRepair::State::kPending : KeyRepair::State::kChanged;
 }
@@ -70,6 +73,8 @@ std::string RepairLine(const KeyRepair& repair, bool hex) {
   switch (repair.state) {
     case KeyRepair::State::kChanged:
       return fmt::format("  skip    {}: changed since", key);
+    case KeyRepair::State::kLeased:
+      return fmt::format("  skip    {}: has a lease", key);
     case KeyRepair::State::kLeaseEnded:
       return fmt::format("  skip    {}: lease {:016x} has ended", key, repair.lease);
     case KeyRepair::State::kTooLarge:

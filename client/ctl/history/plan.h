@@ -22,6 +22,7 @@ struct KeyRepair {
     kUnneeded,  // The key already has that state.
     // The key is left alone in the remaining states.
     kChanged,
+    kLeased,
     kLeaseEnded,
     kTooLarge,
   };
@@ -32,6 +33,7 @@ struct KeyRepair {
   std::int64_t lease = 0;
   bool remove = false;         // The key did not exist, so `value` and `lease` are unused.
   bool lease_dropped = false;  // Its lease has ended, and `lease` was set to 0.
+  bool spares_leased = false;  // The key is left alone if it has a lease now: it may be a lock.
   State state = State::kPending;
 
   bool pending() const { return state == State::kPending; }

@@ -193,6 +193,14 @@ Outcome HistoryReader::Lookup(std::span<const std::string_view> keys, Revision r
   return {};
 }
 
+Outcome HistoryReader::List(const std::function<void(const std::string&, Revision)>& visit) {
+  for (Cursor cursor(*this, span_, 0);;) {
+    if (Outcome failed = cursor.Next()) return failed;
+    if (cursor.ended()) return {};
+    visit(cursor.pair().key(), cursor.pair().mod_revision());
+  }
+}
+
 Outcome HistoryReader::Compare(const KeySpan& span, Revision from, Revision to,
                                const VisitDifference& visit) {
   Cursor before(*this, span, from);

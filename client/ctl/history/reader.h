@@ -47,6 +47,10 @@ class HistoryReader {
   Outcome Lookup(std::span<const std::string_view> keys, Revision revision,
                  const VisitValue& visit);
 
+  // Visits the span's keys in order. Each page is read at the newest revision, so a compaction
+  // cannot interrupt it.
+  Outcome List(const std::function<void(const std::string& key, Revision modified)>& visit);
+
   // Visits, in key order, the keys whose versions at the two revisions differ.
   using VisitDifference = std::function<Outcome(const std::string& key, bool deleted)>;
   Outcome Compare(const KeySpan& span, Revision from, Revision to, const VisitDifference& visit);
