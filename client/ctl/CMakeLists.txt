@@ -10,7 +10,7 @@ coppice_library(ctl
     printer_simple.cc requests.cc restore.cc session.cc snapshot_commands.cc text.cc
     top_command.cc top_screen.cc
     txn_command.cc unused_flags.cc
-    watch_command.cc watch_interactive.cc server_probe.cc child.cc
+    watch_command.cc watch_interactive.cc server_probe.cc child.cc leased_child.cc process_tree.cc
     catalog.cc completion_command.cc help_commands.cc discovery.cc printer_protobuf.cc progress_bar.cc
     check_commands.cc maintenance_commands.cc server_metrics.cc tls_probe.cc write_load.cc
     history/extract.cc history/plan.cc

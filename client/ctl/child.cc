@@ -10,6 +10,7 @@
 #include <cerrno>
 #include <cstdio>
 #include <system_error>
+#include <utility>
 
 #include "client/ctl/text.h"
 
@@ -38,23 +39,42 @@ void AddInherited(std::vector<std::string>& variables) {
 Outcome RunChild(std::vector<std::string> command, std::vector<std::string> variables,
                  bool share_input) {
   std::fflush(stdout);
-  AddInherited(variables);
-  posix_spawn_file_actions_t actions;
-  posix_spawn_file_actions_init(&actions);
-  if (!share_input) {
-    posix_spawn_file_actions_addopen(&actions, STDIN_FILENO, "/dev/null", O_RDONLY, 0);
-  }
+  const std::string program = command[0];
   pid_t child = 0;
-  int error = posix_spawnp(&child, command[0].c_str(), &actions, nullptr,
-                           NullTerminated(command).data(), NullTerminated(variables).data());
-  posix_spawn_file_actions_destroy(&actions);
+  int error =
+      SpawnChild(std::move(command), std::move(variables), {.share_input = share_input}, child);
   int status = 0;
   while (error == 0 && waitpid(child, &status, 0) < 0) {
     if (errno != EINTR) error = errno;
   }
+  return ChildOutcome(program, error, status);
+}
+
+int SpawnChild(std::vector<std::string> command, std::vector<std::string> variables,
+               const SpawnOptions& options, pid_t& child) {
+  AddInherited(variables);
+  posix_spawn_file_actions_t actions;
+  posix_spawn_file_actions_init(&actions);
+  if (!options.share_input) {
+    posix_spawn_file_actions_addopen(&actions, STDIN_FILENO, "/dev/null", O_RDONLY, 0);
+  }
+  posix_spawnattr_t attributes;
+  posix_spawnattr_init(&attributes);
+  if (options.signal_mask != nullptr) {
+    posix_spawnattr_setsigmask(&attributes, options.signal_mask);
+    posix_spawnattr_setflags(&attributes, POSIX_SPAWN_SETSIGMASK);
+  }
+  const int error = posix_spawnp(&child, command[0].c_str(), &actions, &attributes,
+                                 NullTerminated(command).data(), NullTerminated(variables).data());
+  posix_spawnattr_destroy(&attributes);
+  posix_spawn_file_actions_destroy(&actions);
+  return error;
+}
+
+Outcome ChildOutcome(const std::string& program, int error, int status) {
   if (error != 0) {
     return Error(
-        fmt::format("exec: {}: {}", Quote(command[0]), std::generic_category().message(error)));
+        fmt::format("exec: {}: {}", Quote(program), std::generic_category().message(error)));
   }
   if (WIFSIGNALED(status)) {
     return Failure{128 + WTERMSIG(status), fmt::format("ended by signal {}", WTERMSIG(status))};

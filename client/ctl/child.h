@@ -1,5 +1,8 @@
 #pragma once
 
+#include <sys/types.h>
+
+#include <csignal>
 #include <string>
 #include <vector>
 
@@ -12,5 +15,16 @@ namespace coppice::ctl {
 // it could not be started. Without `share_input` the program reads /dev/null. Thread: any.
 Outcome RunChild(std::vector<std::string> command, std::vector<std::string> variables,
                  bool share_input = true);
+
+// The two halves of RunChild, for a caller that waits in its own way.
+struct SpawnOptions {
+  bool share_input = true;
+  const sigset_t* signal_mask = nullptr;  // null: that of the calling thread
+};
+// Returns 0 or an error number.
+int SpawnChild(std::vector<std::string> command, std::vector<std::string> variables,
+               const SpawnOptions& options, pid_t& child);
+// `status` is that of waitpid, and counts only if `error` is 0.
+Outcome ChildOutcome(const std::string& program, int error, int status);
 
 }  // namespace coppice::ctl

@@ -12,8 +12,8 @@
 #include <stop_token>
 #include <thread>
 
-#include "client/ctl/child.h"
 #include "client/ctl/command.h"
+#include "client/ctl/leased_child.h"
 #include "client/ctl/server_probe.h"
 #include "client/lease.h"
 #include "client/renewer.h"
@@ -35,6 +35,16 @@ void OnSignal(int number) {
   if (!g_signal.compare_exchange_strong(waited, 2)) _exit(128 + number);
 }
 
+// The terminal sends Ctrl-C to the command too, and an interactive one may take any number of them.
+void LeaveCtrlCToTheCommand() {
+  struct sigaction action {};
+  action.sa_flags = SA_SIGINFO | SA_RESTART;
+  action.sa_sigaction = [](int number, siginfo_t* info, void* /*context*/) {
+    if (info->si_code != SI_KERNEL) OnSignal(number);
+  };
+  sigaction(SIGINT, &action, nullptr);
+}
+
 // A lease that is renewed until this is destroyed, which revokes it.
 class KeptLease {
  public:
@@ -49,7 +59,7 @@ class KeptLease {
                                      return stubs.lease->LeaseGrant(&call, request, &out);
                                    });
     id_ = reply.id();
-    start.ttl_s = reply.ttl();
+    start.ttl_s = ttl_s_ = reply.ttl();
     if (failed_) return;
     RenewIfDue(start);
     renewer_ = std::make_unique<client::Renewer>(context.session.client(), id_, start);
@@ -73,6 +83,8 @@ class KeptLease {
   std::int64_t id() const { return id_; }
   bool lost() const { return !renewer_->status().ok(); }
   std::stop_token ended() const { return renewer_->ended(); }
+  std::int64_t ttl_s() const { return ttl_s_; }
+  client::Renewer& renewer() const { return *renewer_; }
 
  private:
   // The renewer counts the TTL from the request, so after a slow grant it would give up at once.
@@ -89,6 +101,7 @@ class KeptLease {
   Context& context_;
   Outcome failed_;
   std::int64_t id_ = 0;
+  std::int64_t ttl_s_ = 0;                    // as granted
   std::unique_ptr<client::Renewer> renewer_;  // null if the grant failed
 };
 
@@ -150,6 +163,48 @@ Outcome Hold(const KeptLease& lease, const char* if_lost) {
   return lease.lost() ? Outcome(Error(if_lost)) : Outcome();
 }
 
+// Returns true once `key`, which existed at `revision`, is deleted, and false at `stop`.
+bool AwaitLockLoss(client::Client& client, client::Renewer& renewer, const std::string& key,
+                   Revision revision, const std::stop_token& stop) {
+  etcdserverpb::WatchCreateRequest create;
+  create.set_key(key);
+  create.add_filters(etcdserverpb::WatchCreateRequest::NOPUT);
+  etcdserverpb::RangeRequest read;
+  read.set_key(key);
+  while (true) {
+    create.set_start_revision(revision + 1);
+    const auto watcher = client.Watch(create, {.stop = stop});
+    for (etcdserverpb::WatchResponse response; watcher->Next(response);) {
+      if (!response.events().empty()) return true;
+    }
+    // An outage or a compaction has ended the watch. The renewals decide how long that may last.
+    if (!renewer.Wait(client::Now() + kSecond, stop).ok() || stop.stop_requested()) return false;
+    const auto found = client.Range(read, {.mode = ReadMode::kLinearizable, .stop = stop});
+    if (!found.ok()) continue;
+    if (found.reply.kvs().empty()) return true;
+    revision = found.reply.header().revision();
+  }
+}
+
+Outcome RunUnderLock(Context& context, const KeptLease& lease, const v3lockpb::LockResponse& lock,
+                     const std::vector<std::string>& command) {
+  client::Renewer& renewer = lease.renewer();
+  const Revision revision = lock.header().revision();
+  // A renewal would show a revocation only after up to a third of the TTL, and a delete never.
+  const std::jthread watch([&](const std::stop_token& stop) {
+    if (AwaitLockLoss(context.session.client(), renewer, lock.key(), revision, stop)) {
+      renewer.ReportLeaseGone();
+    }
+  });
+  LeaveCtrlCToTheCommand();
+  // The renewer gives up a tenth of the TTL early, and the command gets half of that to exit.
+  return RunLeasedChild(command,
+                        {"ETCD_LOCK_KEY=" + lock.key(), fmt::format("ETCD_LOCK_REV={}", revision)},
+                        {.time_left = [&renewer] { return renewer.time_left(); },
+                         .grace = lease.ttl_s() * kSecond / 20,
+                         .if_lost = kLockExpired});
+}
+
 class LockCommand final : public Command {
  public:
   std::string name() const override { return "lock"; }
@@ -183,13 +238,7 @@ class LockCommand final : public Command {
     if (lease.lost()) return Error(kLockExpired);
     if (failed) return failed;
     g_signal = 1;
-    if (!command_.empty()) {
-      const std::stop_callback warn(lease.ended(), [] {
-        fmt::print(stderr, "Warning: session expired; the command continues without the lock\n");
-      });
-      return RunChild(command_, {"ETCD_LOCK_KEY=" + lock.key(),
-                                 fmt::format("ETCD_LOCK_REV={}", lock.header().revision())});
-    }
+    if (!command_.empty()) return RunUnderLock(context, lease, lock, command_);
     if (Outcome gone = ShowKey(context, lock.key(), "lock lost on init")) return gone;
     return Hold(lease, kLockExpired);
   }

@@ -114,7 +114,7 @@ def a_lost_lease_is_reported_at_once(cluster, _voter, proxy):
             harness.eventually(lambda: len(contenders(proxy, "late")) == 2)
             with proxy_hung(cluster):
                 assert waiter.process.wait(harness.WAIT_S) == 1 and "session expired" in waiter.stderr, waiter.stderr
-                harness.eventually(lambda: "continues without the lock" in holder.stderr)
+                assert holder.process.wait(harness.WAIT_S) == 1 and "was stopped" in holder.stderr, holder.stderr
 
 
 def a_slow_grant_does_not_cost_the_lock(cluster, _voter, proxy):

@@ -58,7 +58,7 @@ ON_DISK = {"chaos.py", "client_packages.py", "clients.py", "containers.py", "fle
 WAITING = [["../soak/soak.py", "--minutes", "3", "--keys", "20000", "--seed", "1"], ["../soak/self_test.py"],
            ["rejoin.py"], ["degraded.py"]]
 # These of CI's suites judge delays, so idle-time compilation pauses for them. It never runs beside those of --extra.
-TIMED = {"chaos.py", "degraded.py", "own_writes.py", "read_leases_faults.py", "slow_requests.py",
+TIMED = {"chaos.py", "degraded.py", "lock_command.py", "own_writes.py", "read_leases_faults.py", "slow_requests.py",
          "slow_voters.py"}
 SOAK_LONG = [["../soak/soak.py", "--minutes", "9", "--keys", "200000", "--no-huge-pages"]]
 SATURATION = [["saturation.py", "long"]]  # it needs idle CPUs, so the step `deployment` runs it alone
