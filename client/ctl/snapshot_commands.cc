@@ -276,8 +276,12 @@ class RestoreCommand final : public Command {
     flags.Text("data-dir", &target_.data_dir,
                "of the voter; missing or empty (default NAME.coppice)");
     flags.Bool("skip-hash-check", &skip_hash_, "for a copy of an etcd server's member/snap/db");
-    flags.Int("bump-revision", &bump_, "add this to the revision, so that it never goes back");
-    flags.Bool("mark-compacted", &mark_compacted_, "goes with --bump-revision, as in etcdutl");
+    flags.Int("bump-revision", &bump_,
+              "add this to the revision and mark it compacted (default 1000000000); 0 keeps "
+              "revisions and history");
+    flags.Bool("mark-compacted", &mark_compacted_,
+               "accepted for etcdutl's scripts; a bump implies it");
+    flags_ = &flags;
     flags.Bool("without-auth", &without_auth_, "disable authentication; users and roles are kept");
     flags.Text("wal-dir", &target_.wal_dir, "a separate directory for the voter's write-ahead log");
     flags.Text("name", &name_, "the voter's name (default \"default\")");
@@ -292,8 +296,11 @@ class RestoreCommand final : public Command {
   Outcome Run(Context&, const std::vector<std::string>& arguments) override {
     std::string path;
     if (Outcome failed = FileOf(arguments, "restore", path)) return failed;
-    if (bump_ < 0 || mark_compacted_ != (bump_ > 0)) {
-      return BadArgs("--mark-compacted required if --bump-revision > 0");
+    if (bump_ < 0) return BadArgs("--bump-revision must not be negative");
+    if (flags_->Find("mark-compacted")->given && mark_compacted_ != (bump_ > 0)) {
+      return BadArgs(
+          "--mark-compacted contradicts --bump-revision: a bump always marks the history as "
+          "compacted, and --bump-revision=0 never does. Omit --mark-compacted");
     }
     if (const Status read = ReadIdentity(); !read.ok()) return Error(std::string(MessageOf(read)));
     if (!map_size_.empty()) WarnOfUnusedFlag("initial-memory-map-size", "on a RocksDB store");
@@ -321,6 +328,13 @@ class RestoreCommand final : public Command {
         "Restored into {}: restore the same file for every voter of the new cluster, then start "
         "them{}\n",
         target_.data_dir, target_.identity ? "" : " with --initial-cluster");
+    if (bump_ > 0) {
+      fmt::print(
+          "Raised the revision by {} and marked the history as compacted, so that clients read "
+          "everything again. If no write came after the backup, as in a migration, "
+          "--bump-revision=0 keeps revisions and history.\n",
+          bump_);
+    }
     return {};
   }
 
@@ -360,7 +374,9 @@ class RestoreCommand final : public Command {
   bool skip_hash_ = false;
   bool mark_compacted_ = false;
   bool without_auth_ = false;
-  std::int64_t bump_ = 0;
+  // The same for every voter, and above what the old cluster can have written since the backup.
+  std::int64_t bump_ = 1'000'000'000;
+  const FlagSet* flags_ = nullptr;
 };
 
 bool HasNamespace(Session& session) {

@@ -308,8 +308,9 @@ class Cluster:
         return [], None
 
     def restore(self, name: str, backup: str) -> None:
-        """Creates the data directory of a voter from a backup."""
-        self.coppicectl()(None, "snapshot", "restore", backup, "--data-dir", os.path.join(self.folder, name))
+        """Creates the data directory of a voter from a backup, with its revisions and history."""
+        self.coppicectl()(None, "snapshot", "restore", backup, "--bump-revision=0",
+                          "--data-dir", os.path.join(self.folder, name))
 
     def start(self, name):
         """Starts the process unless it runs; it outlives us. Ready is another matter: wait_ready."""

@@ -261,6 +261,31 @@ def jumps(folder):
         assert revision(cluster.node("v1").client) > before + 1_000_000
 
 
+def bumps_by_default(folder):
+    """A watch that resumes after a lost write is told to start again. Without a bump, the history is kept."""
+    backup = os.path.join(folder, "default.db")
+    with harness.coppice(1) as cluster:
+        client, data = cluster.node("v1").client, os.path.join(cluster.folder, "v1")
+
+        def restore(*flags):
+            cluster.stop(["v1"])
+            shutil.rmtree(data)
+            said = coppicectl(None, "snapshot", "restore", backup, "--data-dir", data, *flags)
+            cluster.start("v1")
+            cluster.wait_ready(["v1"])
+            return "Raised the revision" in said, revision(client)
+        for value in ("first", "saved"):
+            coppicectl(client, "put", "k", value)
+        coppicectl(client, "snapshot", "save", backup)
+        assert restore() == (True, 1_000_000_003)
+        assert "compacted" in coppicectl.fails(client, "watch", "k", "--rev=5", timeout_s=harness.WAIT_S)
+        assert restore("--bump-revision=7") == (True, 10)
+        assert restore("--bump-revision=0") == (False, 3)
+        assert coppicectl(client, "get", "k", "--rev=2").split() == ["k", "first"]
+    for flags in (["--mark-compacted=false"], ["--mark-compacted", "--bump-revision=0"], ["--bump-revision=-1"]):
+        assert "--bump-revision" in coppicectl.fails(None, "snapshot", "restore", backup, "--data-dir", data, *flags)
+
+
 def main():
     results = harness.Results()
     with tempfile.TemporaryDirectory(prefix="coppice-backup-") as folder:
@@ -279,6 +304,7 @@ def main():
             results.skip(f"the same with etcd {peer.VERSION}", "`cd deploy; python3 -m cluster.etcd build` makes it")
         results.case("a restore refuses what is damaged, and directories in use", refuses, folder)
         results.case("a revision that jumps ahead", jumps, folder)
+        results.case("a restore raises the revision unless told otherwise", bumps_by_default, folder)
     return results.close()
 
 

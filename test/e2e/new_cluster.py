@@ -130,7 +130,7 @@ def restore(cluster, backup):
     for name in voters:
         directory = os.path.join(cluster.folder, name)
         shutil.rmtree(directory)
-        coppicectl(None, "snapshot", "restore", backup, "--data-dir", directory)
+        coppicectl(None, "snapshot", "restore", backup, "--bump-revision=0", "--data-dir", directory)
         cluster.start(name)
     cluster.wait_ready(voters)
 

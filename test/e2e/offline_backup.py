@@ -117,7 +117,7 @@ def a_crashed_voters_backup_includes_its_log(top):
         assert "compacted" in ann.status("Range", key=b"a/k", revision=flushed - 1)[1]
         expect(ann.status("Range", key=b"b"), DENIED)
         expect(cluster.login("v1", "root").call("LeaseLeases")["leases"], [{"ID": str(lease)}])
-    offline(None, "snapshot", "restore", str(top / "db"), f"--data-dir={top}/unstarted")
+    offline(None, "snapshot", "restore", str(top / "db"), "--bump-revision=0", f"--data-dir={top}/unstarted")
     assert f"Revision {last}," in save(top / "unstarted", top / "again")
 
 

@@ -54,7 +54,7 @@ std::string MigrationAdvice(io::Disk& disk, const std::string& from, const std::
       "A cluster of several members must restore the same file on every member and start with "
       "--initial-cluster (docs/operating/migration.md). To migrate, stop etcd cleanly{} and run: "
       "coppicectl "
-      "snapshot restore {} --skip-hash-check --data-dir {}",
+      "snapshot restore {} --bump-revision=0 --skip-hash-check --data-dir {}",
       Holds(disk, to, "") ? fmt::format(", move {} away", to) : "",
       ShellPath(from + "/member/snap/db"), ShellPath(to));
 }

@@ -80,7 +80,7 @@ TEST(DataDir, EtcdsDefaultDirectoryIsRefusedUntilOursHasAStore) {
   const Status refused = CheckDefaultDirectory(disk, "a b");
   EXPECT_TRUE(MessageOf(refused).ends_with(
       "move a b.coppice away and run: coppicectl snapshot restore 'a b.etcd/member/snap/db' "
-      "--skip-hash-check --data-dir 'a b.coppice'"))
+      "--bump-revision=0 --skip-hash-check --data-dir 'a b.coppice'"))
       << refused;
   ASSERT_TRUE(disk.Open("a b.coppice/member/store.place", io::Disk::Mode::kCreate).ok());
   EXPECT_TRUE(CheckDefaultDirectory(disk, "a b").ok());
