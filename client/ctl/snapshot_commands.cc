@@ -22,6 +22,7 @@
 #include "common/api/urls.h"
 #include "common/backup/etcd_reader.h"
 #include "common/backup/sha256.h"
+#include "common/backup/succession.h"
 #include "common/io/disk/posix_disk.h"
 #include "common/mvcc/rocksdb/rocksdb_engine.h"
 #include "common/process/data_dir/initial_cluster.h"
@@ -221,9 +222,15 @@ class SnapshotStatusCommand final : public Command {
   std::string name() const override { return "snapshot status"; }
   std::string usage() const override { return "<filename>"; }
   std::string summary() const override { return "Checks a backup, and says what is in it"; }
+  void AddFlags(FlagSet& flags) override {
+    flags.Text("continued-by", &newer_,
+               "print nothing, and fail unless this other backup is a later state of its history");
+    flags.RequireSingleValue();
+  }
   Outcome Run(Context& context, const std::vector<std::string>& arguments) override {
     std::string path;
     if (Outcome failed = FileOf(arguments, "status", path)) return failed;
+    if (!newer_.empty()) return RequireContinued(path);
     const auto file = Backup::Open(path, EtcdReader::Hash::kIfThere);
     if (!file.ok()) return Named(path, file.status());
     const auto summary = (*file)->reader().Summarize();
@@ -231,6 +238,31 @@ class SnapshotStatusCommand final : public Command {
     return context.printer.Snapshot(
         {summary->hash, summary->revision, summary->keys, summary->bytes, summary->version});
   }
+
+ private:
+  static StatusOr<backup::BackupPoint> PointOf(const std::string& path) {
+    COPPICE_ASSIGN_OR_RETURN(const auto file, Backup::Open(path, EtcdReader::Hash::kNeeded));
+    return backup::ReadBackupPoint(file->reader());
+  }
+
+  // The backup job relies on the exit status for a corrupt file, and on "does not continue".
+  Outcome RequireContinued(const std::string& path) const {
+    const auto older = PointOf(path);
+    if (older.status().code() == StatusCode::kDataLoss) {
+      return Failure{kExitInvalidInput, Named(path, older.status())->message};
+    }
+    if (!older.ok()) return Named(path, older.status());
+    const auto newer = PointOf(newer_);
+    if (!newer.ok()) return Named(newer_, newer.status());
+    const backup::Succession succession = backup::JudgeSuccession(*older, *newer);
+    if (succession == backup::Succession::kContinues) return {};
+    return Error(fmt::format("{} does not continue {}: {}", newer_, path,
+                             succession == backup::Succession::kBehind
+                                 ? "its revision is lower"
+                                 : "they do not name the same history"));
+  }
+
+  std::string newer_;
 };
 
 class RestoreCommand final : public Command {
@@ -244,8 +276,12 @@ class RestoreCommand final : public Command {
     flags.Text("data-dir", &target_.data_dir,
                "of the voter; missing or empty (default NAME.coppice)");
     flags.Bool("skip-hash-check", &skip_hash_, "for a copy of an etcd server's member/snap/db");
-    flags.Int("bump-revision", &bump_, "add this to the revision, so that it never goes back");
-    flags.Bool("mark-compacted", &mark_compacted_, "goes with --bump-revision, as in etcdutl");
+    flags.Int("bump-revision", &bump_,
+              "add this to the revision and mark it compacted (default 1000000000); 0 keeps "
+              "revisions and history");
+    flags.Bool("mark-compacted", &mark_compacted_,
+               "accepted for etcdutl's scripts; a bump implies it");
+    flags_ = &flags;
     flags.Bool("without-auth", &without_auth_, "disable authentication; users and roles are kept");
     flags.Text("wal-dir", &target_.wal_dir, "a separate directory for the voter's write-ahead log");
     flags.Text("name", &name_, "the voter's name (default \"default\")");
@@ -260,8 +296,11 @@ class RestoreCommand final : public Command {
   Outcome Run(Context&, const std::vector<std::string>& arguments) override {
     std::string path;
     if (Outcome failed = FileOf(arguments, "restore", path)) return failed;
-    if (bump_ < 0 || mark_compacted_ != (bump_ > 0)) {
-      return BadArgs("--mark-compacted required if --bump-revision > 0");
+    if (bump_ < 0) return BadArgs("--bump-revision must not be negative");
+    if (flags_->Find("mark-compacted")->given && mark_compacted_ != (bump_ > 0)) {
+      return BadArgs(
+          "--mark-compacted contradicts --bump-revision: a bump always marks the history as "
+          "compacted, and --bump-revision=0 never does. Omit --mark-compacted");
     }
     if (const Status read = ReadIdentity(); !read.ok()) return Error(std::string(MessageOf(read)));
     if (!map_size_.empty()) WarnOfUnusedFlag("initial-memory-map-size", "on a RocksDB store");
@@ -289,6 +328,13 @@ class RestoreCommand final : public Command {
         "Restored into {}: restore the same file for every voter of the new cluster, then start "
         "them{}\n",
         target_.data_dir, target_.identity ? "" : " with --initial-cluster");
+    if (bump_ > 0) {
+      fmt::print(
+          "Raised the revision by {} and marked the history as compacted, so that clients read "
+          "everything again. If no write came after the backup, as in a migration, "
+          "--bump-revision=0 keeps revisions and history.\n",
+          bump_);
+    }
     return {};
   }
 
@@ -328,7 +374,9 @@ class RestoreCommand final : public Command {
   bool skip_hash_ = false;
   bool mark_compacted_ = false;
   bool without_auth_ = false;
-  std::int64_t bump_ = 0;
+  // The same for every voter, and above what the old cluster can have written since the backup.
+  std::int64_t bump_ = 1'000'000'000;
+  const FlagSet* flags_ = nullptr;
 };
 
 bool HasNamespace(Session& session) {
@@ -344,10 +392,12 @@ class ExtractCommand final : public Command {
   std::string name() const override { return "snapshot extract"; }
   std::string usage() const override { return "<filename>"; }
   std::string summary() const override {
-    return "Puts keys that a running cluster lacks back from a backup";
+    return "Puts keys from a backup back into a running cluster";
   }
   void AddFlags(FlagSet& flags) override {
     flags_.Add(flags);
+    flags.Bool("replace", &replace_,
+               "with --prefix: also revert and delete keys, except those that have a lease");
     flags.Int("rev", &revision_, "take the keys as of this revision (default: the backup's last)");
     flags.Bool("skip-hash-check", &skip_hash_, "for a copy of an etcd server's member/snap/db");
   }
@@ -356,6 +406,9 @@ class ExtractCommand final : public Command {
     if (Outcome failed = FileOf(arguments, "extract", path)) return failed;
     if (Outcome failed = flags_.Check()) return failed;
     if (revision_ < 0) return BadArgs("--rev must be positive");
+    if (replace_ && flags_.prefix.empty()) {
+      return BadArgs("--replace needs --prefix; to replace all keys, use `snapshot restore`");
+    }
     const auto file =
         Backup::Open(path, skip_hash_ ? EtcdReader::Hash::kIgnored : EtcdReader::Hash::kNeeded);
     if (!file.ok()) return Named(path, file.status());
@@ -366,13 +419,19 @@ class ExtractCommand final : public Command {
     }
     const Status planned = PlanExtraction((*file)->reader(), flags_.prefix, revision_, recovery);
     if (!planned.ok()) return Named(path, planned);
+    if (Outcome failed = replace_ ? PlanReplacement(recovery) : Outcome()) return failed;
     if (Outcome failed = recovery.Check()) return failed;
-    return recovery.Run();
+    Outcome outcome = recovery.Run();
+    if (!outcome && !replace_ && recovery.Count(KeyRepair::State::kChanged) > 0) {
+      fmt::print("To revert changed keys and delete new ones too, use --replace with --prefix.\n");
+    }
+    return outcome;
   }
 
  private:
   RecoveryFlags flags_;
   std::int64_t revision_ = 0;
+  bool replace_ = false;
   bool skip_hash_ = false;
 };
 
