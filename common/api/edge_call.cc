@@ -174,7 +174,10 @@ COPPICE_FLATTEN PendingCall::~PendingCall() {
 }
 
 bool PendingCall::IsAwaited() const {
-  return call_ != nullptr || (outlives_call_ && loop_.now() < arrived_ + kDefaultTimeout);
+  if (call_ != nullptr) return true;
+  const bool outlives = (outlives_call_ != nullptr && *outlives_call_) ||
+                        (method_ == Method::kLeaseRevoke && COPPICE_MUTANT(kStartCanceledCall));
+  return outlives && loop_.now() < arrived_ + kDefaultTimeout;
 }
 
 // The call, for its one answer; null if it is over.
@@ -253,10 +256,10 @@ void PendingCall::Parts(std::uint64_t total, std::unique_ptr<PartSource> source)
   sender->Send(*call);
 }
 
-// A client that exits often cannot wait for its revocation. One that stays may grant the ID again.
+// A client that exits often cannot wait for its revocation, and may close its connection just after
+// it cancels. One that stays may grant the ID again.
 void PendingCall::OnDone() {
-  outlives_call_ = method_ == Method::kLeaseRevoke &&
-                   (call_->ConnectionClosed() || COPPICE_MUTANT(kStartCanceledCall));
+  if (method_ == Method::kLeaseRevoke) outlives_call_ = call_->ConnectionClosed();
   PendingCalls::Remove(*this);
   call_ = nullptr;
 }

@@ -113,8 +113,8 @@ class PendingCall : public Replier,
   Time due_ = kNever;
   const Method method_;
   const bool trailers_;
-  bool outlives_call_ = false;
-  std::string_view bytes_;  // the request's
+  std::shared_ptr<const bool> outlives_call_;  // true once a canceled call may still start
+  std::string_view bytes_;                     // the request's
   std::string large_;
   Charge held_;  // for `large_` and the copies that the node makes
   char inline_[kInlineBytes];

@@ -15,7 +15,7 @@ namespace coppice::node {
 namespace {
 
 enum class Tier : std::uint8_t { kLeader, kFollower, kAttachedLeader };
-enum class Ending : std::uint8_t { kWaits, kCanceled, kClosed };
+enum class Ending : std::uint8_t { kWaits, kCanceled, kClosed, kClosedLater };
 
 // Returns whether the call has left the node's I/O loop.
 bool Starts(Tier tier, api::Method method, std::string_view request, Ending ending) {
@@ -47,8 +47,9 @@ bool Starts(Tier tier, api::Method method, std::string_view request, Ending endi
     loop.DriveWake();
     loop.DriveTurn([&] {
       spec.handler->OnMessage(call, request);
-      call.connection_closed_ = ending == Ending::kClosed;
+      *call.connection_closed_ = ending == Ending::kClosed;
       if (ending != Ending::kWaits) spec.handler->OnDone(call);
+      if (ending == Ending::kClosedLater) *call.connection_closed_ = true;
     });
   }
   return !core.proposed.empty() || core.orders > 0 || forwarder.forwarded > 0;
@@ -69,6 +70,7 @@ TEST(Cancellation, OnlyARevocationOnAClosedConnectionStarts) {
       EXPECT_TRUE(Starts(tier, method, request, Ending::kWaits));
       EXPECT_FALSE(Starts(tier, method, request, Ending::kCanceled));
       EXPECT_EQ(Starts(tier, method, request, Ending::kClosed), method == kLeaseRevoke);
+      EXPECT_EQ(Starts(tier, method, request, Ending::kClosedLater), method == kLeaseRevoke);
     }
   }
 }

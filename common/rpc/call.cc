@@ -59,7 +59,7 @@ std::uint64_t ServerCall::delivered_bytes() const {
   return session_->delivered_bytes();
 }
 
-bool ServerCall::ConnectionClosed() const {
+std::shared_ptr<const bool> ServerCall::ConnectionClosed() const {
   return session_->ConnectionClosed();
 }
 

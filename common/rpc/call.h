@@ -48,7 +48,7 @@ class ServerCall final : public Call,
   bool MayDelay(bool refused) const override { return memory_.MayDelay(refused); }
   void OnDelayed() override { memory_.OnDelayed(); }
   std::uint64_t delivered_bytes() const override;
-  bool ConnectionClosed() const override;
+  std::shared_ptr<const bool> ConnectionClosed() const override;
   bool NeedsWholeMessages() const override;
   void DropBacklog() override {
     if (writer_.has_backlog()) Truncate();

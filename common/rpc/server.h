@@ -140,9 +140,9 @@ class Call {
   virtual void OnDelayed() {}
   // What has reached the client over the whole connection, plus any constant. Makes a system call.
   virtual std::uint64_t delivered_bytes() const { return 0; }
-  // In OnDone: whether the connection has ended, or its end has arrived behind the cancellation.
-  // Makes a system call.
-  virtual bool ConnectionClosed() const { return false; }
+  // In OnDone: a flag that outlives the call, and becomes true once the connection has ended or its
+  // end has arrived behind the cancellation. Null means never. Makes a system call.
+  virtual std::shared_ptr<const bool> ConnectionClosed() const { return nullptr; }
   // Whether the client cannot be told of a failure in the middle of a message (PeerKind).
   virtual bool NeedsWholeMessages() const { return false; }
   // After Finish with an error: frees the queued messages, even if that truncates one.

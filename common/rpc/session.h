@@ -79,9 +79,16 @@ class ServerSession {
   void NoteAlive(Time at) { last_received_ = std::max(last_received_, at); }
 
   // The client has closed the connection, so only those of its further calls start that clean up.
-  void Abandon() { abandoned_ = true; }
+  void Abandon() {
+    abandoned_ = true;
+    if (peer_closed_ != nullptr) *peer_closed_ = true;
+  }
   bool abandoned() const { return abandoned_; }
-  bool ConnectionClosed() const { return abandoned_ || host_.PeerHasClosed(); }
+  std::shared_ptr<const bool> ConnectionClosed() {  // as Call's
+    if (peer_closed_ == nullptr) peer_closed_ = std::make_shared<bool>();
+    *peer_closed_ = abandoned_ || host_.PeerHasClosed();
+    return peer_closed_;
+  }
   // Whether a call of a MethodSpec::keeps_alive method is open.
   bool keeps_alive() const { return keep_alives_ > 0; }
   void CountKeepAlives(int change) { keep_alives_ += change; }
@@ -178,7 +185,8 @@ class ServerSession {
   bool calls_shut_down_ = false;
   bool push_disabled_ = false;
   bool abandoned_ = false;
-  bool closed_ = false;  // by CloseSoon
+  std::shared_ptr<bool> peer_closed_;  // null until a call asks for it
+  bool closed_ = false;                // by CloseSoon
   io::Loop::TimerId close_timer_ = 0;
   bool broken_ = false;
   int ticks_broken_ = 0;

@@ -19,6 +19,7 @@ from support.auth_client import Client, expect, prefix, to_json
 from support.relayed import relayed
 
 GIVE_UP_S = 0.2
+NOT_FOUND = 5
 NAMES = (b"lock%d" % number for number in itertools.count())
 
 
@@ -191,6 +192,18 @@ def a_late_revocation_spares_the_next_lease_with_its_id(scene):
     scene.expect_held(held)
 
 
+def a_revocation_that_waits_for_a_leader_outlives_its_client(scene):
+    """A client that exits cancels its calls, and closes the connection just afterwards."""
+    scene.cluster.kill("v1")
+    harness.eventually(lambda: not succeeds_within(GIVE_UP_S, scene.other, "Range", key=b"k"))
+    revocation = scene.other.start("LeaseRevoke", ID=scene.lease)
+    assert not succeeds_within(GIVE_UP_S, scene.other, "Range", key=b"k")  # both have arrived by now
+    scene.other.channel.close()
+    del revocation
+    scene.cluster.start("v1")
+    harness.eventually(lambda: scene.voter.status("Put", key=b"k", lease=scene.lease)[0] == NOT_FOUND)
+
+
 def late_writes_spare_a_proclamation(scene):
     leader = scene.voter.call("Campaign", **scene.contend, value=b"first")["leader"]
     for rpc, request in (("Proclaim", {"leader": leader}), ("Put", {"key": base64.b64decode(leader["key"])})):
@@ -266,6 +279,7 @@ def main():
         check(late_writes_spare_a_proclamation, "v1")
         check(an_observer_that_stops_reading_resumes_from_history, "l1")
         check(a_first_call_that_created_the_key_spares_the_holder, "l1", "Lock")
+        check(a_revocation_that_waits_for_a_leader_outlives_its_client, "p1")
     with harness.coppice(1, 1, 0, {"learner": ["--write-pipeline=always"]}, started=["v1"], ready=False) as cluster:
         cluster.stop(["v1"])
         failpoints.start_all(cluster)

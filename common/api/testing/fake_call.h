@@ -39,7 +39,7 @@ class FakeCall final : public rpc::Call {
     for (const auto& [name, value] : trailers) trailers_.emplace_back(name, value);
   }
   std::size_t unsent_bytes() const override { return unsent_; }
-  bool ConnectionClosed() const override { return connection_closed_; }
+  std::shared_ptr<const bool> ConnectionClosed() const override { return connection_closed_; }
   void SetReading(bool reading) override { reading_ = reading; }
 
   rpc::Metadata metadata_;
@@ -50,7 +50,7 @@ class FakeCall final : public rpc::Call {
   std::size_t unsent_ = 0;
   std::size_t announced_ = 0;
   bool reading_ = true;
-  bool connection_closed_ = false;
+  std::shared_ptr<bool> connection_closed_ = std::make_shared<bool>();
   bool finished_ = false;
   Status status_;
   std::vector<std::string> messages_;

@@ -119,8 +119,8 @@ class PlainCall final : public Call, public std::enable_shared_from_this<PlainCa
   std::uint64_t delivered_bytes() const override {
     return client_ == nullptr ? 0 : client_->delivered_bytes();
   }
-  bool ConnectionClosed() const override {
-    return stream_ == nullptr ? !finished_ : stream_->ConnectionClosed();
+  std::shared_ptr<const bool> ConnectionClosed() const override {
+    return stream_ == nullptr ? std::make_shared<bool>(!finished_) : stream_->ConnectionClosed();
   }
   void Evict(const Status& status) override;
   // Has no effect on a POST, whose requests have all arrived before the call begins.
