@@ -14,10 +14,12 @@ namespace coppice::io {
 //
 // Flows take turns, each in its order of arrival, so every client that keeps waiting is served.
 // While clients give up, though, the head of the queue is about to leave too, and its work would be
-// wasted. So a head that follows a dropped item is itself followed by the newest item. Pure.
+// wasted. So a head that follows a dropped item is followed by a few of the newest items. Pure.
 template <typename Item>
 class NewcomerQueue {
  public:
+  static constexpr int kNewestPerHead = 3;
+
   struct Next {
     Item item;
     bool awaited;  // otherwise the item is to be dropped
@@ -33,10 +35,14 @@ class NewcomerQueue {
   // Requires an item. `is_awaited(item)` says whether its client is still there.
   template <typename IsAwaited>
   Next Pop(IsAwaited is_awaited) {
-    const bool newest = newest_next_ || COPPICE_MUTANT(kNewestLoginFirst);
+    const bool newest = newest_left_ > 0 || COPPICE_MUTANT(kNewestLoginFirst);
     Item item = newest ? queue_.Take(queue_.entries().rbegin()->first) : queue_.Pop();
     const bool awaited = is_awaited(item);
-    newest_next_ = head_dropped_ && awaited;
+    if (newest) {
+      newest_left_ = awaited && size() > 0 ? newest_left_ - 1 : 0;
+    } else if (head_dropped_ && awaited) {
+      newest_left_ = kNewestPerHead;
+    }
     head_dropped_ = !newest && !awaited;
     return {std::move(item), awaited};
   }
@@ -47,7 +53,7 @@ class NewcomerQueue {
   FairQueue<Item> queue_;
   std::uint64_t last_id_ = 0;
   bool head_dropped_ = false;  // by the last Pop
-  bool newest_next_ = false;
+  int newest_left_ = 0;        // that go before the next head
 };
 
 }  // namespace coppice::io

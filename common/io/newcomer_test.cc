@@ -29,10 +29,10 @@ struct NewcomerQueueTest : ::testing::Test {
   std::set<int> left;
 };
 
-TEST_F(NewcomerQueueTest, OnlyADropLetsTheNewestPassAndOnlyOnce) {
-  for (int i = 1; i <= 9; ++i) queue.Push({}, i);
+TEST_F(NewcomerQueueTest, OnlyADropLetsTheNewestPassAndOnlyThree) {
+  for (int i = 1; i <= 11; ++i) queue.Push({}, i);
   left = {3, 4};
-  EXPECT_THAT(Pop(9), ElementsAre(1, 2, -3, -4, 5, 9, 6, 7, 8));
+  EXPECT_THAT(Pop(11), ElementsAre(1, 2, -3, -4, 5, 11, 10, 9, 6, 7, 8));
 }
 
 TEST_F(NewcomerQueueTest, ClientsThatLeaveCannotKeepTheHeadWaiting) {
@@ -70,10 +70,10 @@ TEST_F(NewcomerQueueTest, UnderLastingOverloadPatientClientsAndNewOnesAreServed)
     while (!next.awaited) next = arrivals.Pop(waits);
     if (next.item.patient) patient.erase(next.item.at);
     of_use += next.item.patient || now + kWork - next.item.at < kPatience ? 1 : 0;
-    ASSERT_TRUE(patient.empty() || now - *patient.begin() <= kPatience + 2 * kWork) << now;
+    ASSERT_TRUE(patient.empty() || now - *patient.begin() <= kPatience + 4 * kWork) << now;
   }
-  EXPECT_GT(of_use, kSteps / 2);
-  EXPECT_LE(arrivals.size(), 5U * (kPatience / kWork + 2));
+  EXPECT_GT(of_use, kSteps * 3 / 4);
+  EXPECT_LE(arrivals.size(), 5U * (kPatience / kWork + 4));
 }
 
 struct NewcomerWorkTest : ::testing::Test, Clock {
