@@ -117,7 +117,10 @@ void CatchUp::Conclude(Time now, StatusOr<StateFetcher::Fetched> result) {
   needed_until_ = now + kStillNeeded;
   if (now < quiet_until_) return;
   quiet_until_ = now + kLogRetriesEvery;
-  COPPICE_LOG(kWarn, "could not fetch a snapshot from any node: {}; trying again", failure_);
+  const bool skips = reason_ == Reason::kSlow;
+  COPPICE_LOG(kWarn, "could not fetch a snapshot from any node: {}; {}", failure_,
+              skips ? "it must fit beside the current store, so the backlog is applied meanwhile"
+                    : "trying again");
 }
 
 Time CatchUp::NextDeadline() const {
