@@ -245,7 +245,8 @@ class SnapshotStatusCommand final : public Command {
     return backup::ReadBackupPoint(file->reader());
   }
 
-  // The backup job relies on the exit status for a corrupt file, and on "does not continue".
+  // The backup job relies on the exit status for a corrupt file, and on "does not continue" and
+  // "names no history".
   Outcome RequireContinued(const std::string& path) const {
     const auto older = PointOf(path);
     if (older.status().code() == StatusCode::kDataLoss) {
@@ -256,10 +257,10 @@ class SnapshotStatusCommand final : public Command {
     if (!newer.ok()) return Named(newer_, newer.status());
     const backup::Succession succession = backup::JudgeSuccession(*older, *newer);
     if (succession == backup::Succession::kContinues) return {};
-    return Error(fmt::format("{} does not continue {}: {}", newer_, path,
-                             succession == backup::Succession::kBehind
-                                 ? "its revision is lower"
-                                 : "they do not name the same history"));
+    std::string_view why = "they do not name the same history";
+    if (succession == backup::Succession::kBehind) why = "its revision is lower";
+    if (succession == backup::Succession::kUnnamed) why = "the older one names no history";
+    return Error(fmt::format("{} does not continue {}: {}", newer_, path, why));
   }
 
   std::string newer_;

@@ -20,7 +20,7 @@ StatusOr<BackupPoint> ReadBackupPoint(const EtcdReader& file) {
 Succession JudgeSuccession(const BackupPoint& older, const BackupPoint& newer) {
   const replica::TermStarts& before = *older.lineage.terms;
   const replica::TermStarts& after = *newer.lineage.terms;
-  if (!before.empty() || !after.empty()) {
+  if (!before.empty()) {
     // Lists with gaps can fit together by chance, so they must also share a term.
     const auto id = &replica::TermStart::id;
     const bool related = std::ranges::find_first_of(before, after, {}, id, id) != before.end();
@@ -29,7 +29,8 @@ Succession JudgeSuccession(const BackupPoint& older, const BackupPoint& newer) {
       return Succession::kOtherHistory;
     }
   }
-  return newer.revision < older.revision ? Succession::kBehind : Succession::kContinues;
+  if (newer.revision < older.revision) return Succession::kBehind;
+  return before.empty() && !after.empty() ? Succession::kUnnamed : Succession::kContinues;
 }
 
 }  // namespace coppice::backup

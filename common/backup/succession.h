@@ -19,7 +19,8 @@ StatusOr<BackupPoint> ReadBackupPoint(const EtcdReader& file);
 enum class Succession {
   kContinues,     // The cluster went through the older state to reach the newer one.
   kBehind,        // The newer backup has a lower revision.
-  kOtherHistory,  // Also if only one of the two names its history.
+  kOtherHistory,  // Also if only the older backup names its history.
+  kUnnamed,       // Only the newer backup names its history, and its revision is not lower.
 };
 // If neither backup names its history, only the revisions count. Pure.
 Succession JudgeSuccession(const BackupPoint& older, const BackupPoint& newer);

@@ -43,7 +43,8 @@ TEST(Succession, RevisionsDecideOnlyIfNeitherNamesItsHistory) {
   EXPECT_EQ(JudgeSuccession({.revision = 5}, {.revision = 6}), Succession::kContinues);
   EXPECT_EQ(JudgeSuccession({.revision = 6}, {.revision = 5}), Succession::kBehind);
   const BackupPoint named = PointAt(50, 60, {TermAt(1, 1, 7)});
-  EXPECT_EQ(JudgeSuccession({.revision = 5}, named), Succession::kOtherHistory);
+  EXPECT_EQ(JudgeSuccession({.revision = 50}, named), Succession::kUnnamed);
+  EXPECT_EQ(JudgeSuccession({.revision = 51}, named), Succession::kBehind);
   EXPECT_EQ(JudgeSuccession(named, {.revision = 90}), Succession::kOtherHistory);
 }
 

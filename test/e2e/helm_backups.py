@@ -1,6 +1,7 @@
 """Checks the chart's backup script on a full volume, without Kubernetes. helm.py runs it."""
 
 import base64
+import hashlib
 import os
 import subprocess
 import sys
@@ -84,7 +85,28 @@ def fill_a_volume(folder):
         assert latest.samefile(after[-2]) and not list(folder.glob("*.part"))
 
 
+def forget_history(backup):
+    """Makes it like a backup of release 0.16, which lacks that row."""
+    content = backup.read_bytes()[:-hashlib.sha256().digest_size]
+    assert b"lineage" in content
+    content = content.replace(b"lineage", b"lineagf")
+    backup.write_bytes(content + hashlib.sha256(content).digest())
+
+
+def upgrade_on_a_volume_for_two(folder):
+    subprocess.run(["mount", "-t", "tmpfs", "-o", "size=3m", "backups", folder], check=True)
+    with harness.coppice(1) as cluster:
+        run(folder, cluster, "coppicectl", "put", "a", text="x" * 1_100_000)
+        _, (old,) = back_up(folder, cluster, keep=12)
+        forget_history(old)
+        _, files = back_up(folder, cluster, keep=12)
+        assert files[0] == old and len(files) == 2, files
+        _, after = back_up(folder, cluster, keep=12)
+        assert after[0] == files[1] and len(after) == 2, after
+
+
 CASES = [a_full_volume_rotates_but_keeps_the_last_good_backup]
 
 if __name__ == "__main__":
     fill_a_volume(Path(sys.argv[1]))
+    upgrade_on_a_volume_for_two(Path(sys.argv[1]))

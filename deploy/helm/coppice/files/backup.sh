@@ -43,9 +43,12 @@ is_redundant() {
   reason=$(coppicectl snapshot status "$1" --continued-by="$2" 2>&1) || (($? == 3))
 }
 
-# Deletes the oldest backups until $1 bytes are free, but never the last good one of a history. Fails if it deleted none.
+# Also accepts a $1 that names no history, as before release 0.17, if $2 has at least its revision.
+seems_redundant() { is_redundant "$1" "$2" || [[ $reason == *"names no history" ]]; }
+
+# Deletes the oldest backups that pass the test $2, by default is_redundant, until $1 bytes are free. Fails if it deleted none.
 make_room() {
-  local files=(kept/backup-*.db backup-*.db) old i status=1
+  local files=(kept/backup-*.db backup-*.db) may_go=${2-is_redundant} old i status=1
   (($(free_bytes) < $1)) || return 1
   revision=$(coppicectl get any-key --consistency=serializable --count-only -w fields | sed -n 's/^"Revision" : //p')
   [ -n "$revision" ] || return 1
@@ -60,7 +63,7 @@ make_room() {
     old=${files[i]}
     if (($(free_bytes) >= $1)); then break; fi
     if [ "$old" -ef latest.db ] || is_ahead "$old"; then continue; fi
-    is_redundant "$old" "${files[i + 1]-latest.db}" || is_redundant "$old" latest.db || continue
+    "$may_go" "$old" "${files[i + 1]-latest.db}" || "$may_go" "$old" latest.db || continue
     rm -f -- "$old" && status=0 && echo "warning: deleted $old early, because the volume is full" >&2
   done
   return $status
@@ -88,7 +91,8 @@ if [ -e latest.db ]; then make_room $(($(stat -L -c %s latest.db) * 11 / 10)) ||
 until output=$(coppicectl snapshot save "$file" 2>&1); do
   echo "$output" >&2
   [[ $output =~ "No space left on device"|"Disk quota exceeded" ]] || exit 1
-  make_room $(($(free_bytes) * 3 / 2 + 1)) || exit 1
+  wanted=$(($(free_bytes) * 3 / 2 + 1))
+  make_room "$wanted" || make_room "$wanted" seems_redundant || exit 1
 done
 echo "$output"
 
