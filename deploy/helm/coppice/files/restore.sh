@@ -8,7 +8,7 @@ until [ -d data ]; do
   echo "waiting for a backup in $PWD/restore.db"
   until [ -e restore.db ]; do sleep 1; done
   rm -rf data.part
-  if coppicectl snapshot restore restore.db --data-dir data.part; then
+  if coppicectl snapshot restore restore.db --data-dir data.part --bump-revision 1000000000 --mark-compacted; then
     mv data.part data
     sync .
   fi
