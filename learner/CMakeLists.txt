@@ -12,6 +12,6 @@ coppice_binary(coppice-learner
 
 coppice_test(learner_test
   SOURCES affiliation_file_test.cc kept_stores_test.cc upstream_contact_test.cc
-          archive/audit_test.cc
+          archive/audit_test.cc archive/confirm_schedule_test.cc
           archive/base_schedule_test.cc archive/recorder_test.cc archive/segment_spool_test.cc
   DEPS learner)

@@ -34,12 +34,11 @@ void AskForTimeAfter(node::IoServices& io, Micros time) {
 }  // namespace
 
 void TimeConfirmer::Step(Time now, Revision revision) {
-  const Revision before = std::exchange(revision_, revision);
-  if (before != 0 && before != revision) due_ = now + kAfterWrite;
-  if (now < due_) return;
-  due_ = now + kInterval;
+  const mvcc::Store& store = tier_.core().store();
+  if (!schedule_) schedule_.emplace(now, revision, mvcc::NewestStampTime(store) != 0);
+  if (!schedule_->Step(now, revision)) return;
   node::IoServices& io = tier_.io(0);
-  const Micros newest = mvcc::NewestStampTime(tier_.core().store());
+  const Micros newest = mvcc::NewestStampTime(store);
   io.loop().Post([&io, newest, alive = std::weak_ptr(alive_)] {
     if (!alive.expired()) AskForTimeAfter(io, newest);
   });

@@ -1,9 +1,11 @@
 #pragma once
 
 #include <memory>
+#include <optional>
 
 #include "common/base/ids.h"
 #include "common/base/time.h"
+#include "learner/archive/confirm_schedule.h"
 
 namespace coppice::node {
 class StoreTier;
@@ -15,9 +17,6 @@ namespace coppice::learner {
 // proves that an archive has every write up to a time (ADR 0064). Thread: the core loop's.
 class TimeConfirmer {
  public:
-  static constexpr Micros kAfterWrite = kSecond;
-  static constexpr Micros kInterval = 60 * kSecond;
-
   explicit TimeConfirmer(node::StoreTier& tier) : tier_(tier) {}
 
   // Call it at least once a second while a chain is recorded, with the chain's last revision.
@@ -25,8 +24,7 @@ class TimeConfirmer {
 
  private:
   node::StoreTier& tier_;
-  Revision revision_ = 0;  // at the last step
-  Time due_ = 0;
+  std::optional<ConfirmSchedule> schedule_;                       // from the first step on
   const std::shared_ptr<bool> alive_ = std::make_shared<bool>();  // for the task on an I/O loop
 };
 
