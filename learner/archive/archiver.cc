@@ -314,7 +314,11 @@ void Archiver::BaseEnded(const StatusOr<archive::Name>& base) {
 void Archiver::Prune() {
   next_prune_ = kNever;
   const Micros wall = Now().wall;
-  const Micros stamped = base_writer_.stamped();
+  // While the cluster is attached, its newest stamp stays as it is, however much is written.
+  bool attached = false;
+  tier_.core().store().Visit(
+      [&attached](const mvcc::ReadView& view) { attached = mvcc::IsAttached(view.attachment); });
+  const Micros stamped = attached ? 0 : base_writer_.stamped();
   const archive::Retention retention{stamped == 0 ? wall : std::min(wall, stamped),
                                      options_.retention,
                                      static_cast<std::size_t>(options_.bases_min)};

@@ -6,7 +6,7 @@ import os
 import shutil
 
 from harness import eventually
-from support import archiving, failpoints
+from support import archiving, attached, failpoints
 from support.archiving import GAP_LINE, contents, in_directory, in_mock, repeating, running
 from support.auth_client import expect
 from support.ctl_tool import Tool
@@ -160,10 +160,25 @@ def retention_spares_another_running_cluster():
         expect(kept - set(archive.names()), set(), "deleted objects")
 
 
+def retention_ignores_a_stamp_from_before_the_attachment():
+    """Another Coppice stands in for etcd."""
+    with in_directory() as archive, running() as etcd, running(archive, *PRUNING) as cluster:
+        eventually(lambda: any(int(name.split("-")[-1], 16) for name in archive.names("log/")))
+        cluster.stop_cleanly("v1")
+        cluster.own_flags["v1"] = attached.flags(etcd.endpoints("voter"))
+        cluster.start("v1")
+        client = etcd.client("v1")
+        with repeating(lambda: client.put(b"busy")):
+            archive.await_revision(2)
+            old = set(archive.names("base/"))
+            eventually(lambda: not old & set(archive.names()))
+        assert all(each["from"] <= each["to"] for each in archive.stretches()), archive.stretches()
+
+
 if __name__ == "__main__":
     archiving.main([a_corrupt_store_gives_no_base_and_is_replaced, a_base_that_was_lost_during_a_restart_is_replaced,
                     a_clean_stop_uploads_the_last_writes, slow_uploads_make_larger_segments,
                     a_replaced_data_directory_is_a_gap],
                    [a_store_that_is_corrupt_at_the_start_is_replaced, an_emptied_bucket_gets_a_new_base,
                     a_bucket_that_cannot_be_listed_is_not_healthy, retention_repeats_failed_deletes,
-                    retention_spares_another_running_cluster])
+                    retention_spares_another_running_cluster, retention_ignores_a_stamp_from_before_the_attachment])
