@@ -86,20 +86,29 @@ class Attempts {
   Status Judge(std::unique_ptr<Replay> replay) {
     COPPICE_ASSIGN_OR_RETURN(auto position, replay->Locate(goal_.time, doubts_));
     if (!position) return OkStatus();
+    if (!goal_.inexact && position->stamp_max > goal_.time) {
+      COPPICE_RETURN_IF_ERROR(Widen(*position, replay->base().name));
+    }
     if (position->kind == mvcc::TimePosition::Kind::kFinal || goal_.inexact) {
       out_.revision_min = position->revision;
       out_.replay = std::move(replay);
     } else if (position->kind == mvcc::TimePosition::Kind::kOpen) {
       EndAt(replay->reached());
     } else {
-      if (position->stamp_max > goal_.time) {
-        COPPICE_ASSIGN_OR_RETURN(
-            const Route route,
-            FindRoute(workspace_.target, replay->base().name, {.time = position->stamp_max}));
-        position->revision_max = route.end().revision;
-      }
       refusal_ = MakeStatus(StatusCode::kFailedPrecondition, mvcc::WhyUnknown(*position));
     }
+    return OkStatus();
+  }
+
+  // Extends the range to the writes that the replay has not reached. If there are none, its one
+  // revision is the answer, unless the log ends before it proves that.
+  Status Widen(mvcc::TimePosition& position, const Name& base) {
+    COPPICE_ASSIGN_OR_RETURN(const Route route,
+                             FindRoute(workspace_.target, base, {.time = position.stamp_max}));
+    position.revision_max = route.end().revision;
+    if (position.revision_max != position.revision) return OkStatus();
+    const bool proved = position.passed || StampedTimeOf(route.reach()) > position.stamp_max;
+    position.kind = proved ? mvcc::TimePosition::Kind::kFinal : mvcc::TimePosition::Kind::kOpen;
     return OkStatus();
   }
 

@@ -128,6 +128,11 @@ StatusOr<TimePosition> StampReader::Locate(Micros time, const LogEvidence& log) 
   } else {
     return TimePosition{kFinal, last};
   }
+  // With no write since a trusted stamp, it only matters whether the time has passed. A replay's
+  // store ends early, so its caller must look for further writes.
+  const bool idle = !early && last == revision_;
+  if (idle && log.next.time == 0) return TimePosition{newest.clock() > time ? kFinal : kOpen, last};
+  position.passed = idle && doubt_end == 0 && newest.clock() > time;
   position.stamp_max = std::max(doubt_end, found.after.clamped ? found.after.time : time);
   COPPICE_ASSIGN_OR_RETURN(found, around(position.stamp_max));
   position.revision_max = found.after.time != 0 ? found.after.revision - 1 : revision_;
@@ -139,6 +144,9 @@ std::string WhyUnknown(const TimePosition& position) {
   if (position.kind == TimePosition::Kind::kClamped) why = "a stamp next to it is clamped";
   if (position.kind == TimePosition::Kind::kAhead) {
     why = "the next stamp was ahead of the voters' clocks";
+  }
+  if (position.revision == position.revision_max) {
+    return fmt::format("{}; it is at revision {}, or at a compacted one", why, position.revision);
   }
   return fmt::format("{}; it is at one of the revisions {} to {}", why, position.revision,
                      position.revision_max);

@@ -18,7 +18,7 @@ namespace coppice::mvcc {
 struct TimePosition {
   enum class Kind : std::uint8_t {
     kFinal,      // the store was at `revision`, and no later entry can change that
-    kOpen,       // the log has no later time yet
+    kOpen,       // the log does not show yet that the time has passed
     kCompacted,  // the time is before the compaction revision
     kUnstamped,  // it may be at a revision without a stamp
     kClamped,    // a stamp next to it is clamped
@@ -31,6 +31,8 @@ struct TimePosition {
   // latest stamp that such a revision can have.
   Revision revision_max = 0;
   Micros stamp_max = 0;
+  // The stamp entry after the store's last revision has a later clock, which is not in doubt.
+  bool passed = false;
 };
 // Says why the position is kUnstamped, kClamped or kAhead, and gives the range of revisions.
 std::string WhyUnknown(const TimePosition& position);

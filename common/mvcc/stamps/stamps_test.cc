@@ -203,6 +203,26 @@ TEST_F(StampsTest, RefusesATimeNextToClampedStampsAndBoundsItByTrustedOnes) {
   EXPECT_EQ(Locate(248), Place(kClamped, 150));
 }
 
+TEST_F(StampsTest, AWrongClockWithoutAWriteHidesNoTimeThatHasPassed) {
+  PutAt(100);
+  Open({200, 0, true});
+  EXPECT_EQ(Locate(150), Place(kFinal, 2));
+  Open({9 * kSecond});
+  Open({9 * kSecond, 9 * kSecond - 500, true});
+  EXPECT_EQ(Locate(499), Place(kFinal, 2));
+  EXPECT_EQ(Locate(500), Place(kOpen, 2));
+  Put();
+  EXPECT_EQ(Locate(499), Place(kAhead, 2));
+}
+
+TEST_F(StampsTest, RefusesATimeThatMayPrecedeTheOnlyRevision) {
+  Put();
+  Compact(2);
+  Open({200});
+  EXPECT_EQ(WhyUnknown(*StampReader::Open(store_->View(0))->Locate(150)),
+            "writes around it have no stamps; it is at revision 2, or at a compacted one");
+}
+
 TEST(ClockDoubts, JoinsTheClosestPeriodsToStayBounded) {
   ClockDoubts doubts;
   for (Micros i = 1; i <= 100; ++i) EXPECT_TRUE(doubts.Add({i * i * 9 * kSecond, 2 * kSecond}));
