@@ -292,6 +292,15 @@ bool Goal::IsReachedBy(const Name& name) const {
   return index != Index() && name.last >= index;
 }
 
+// A base without a stamp has the learner's time, which can follow the log's newest stamp. If writes
+// without stamps came since, the learner's time ends the period too.
+std::pair<Micros, Micros> PeriodOf(const Name& base, const Name& last) {
+  const Micros from = EndTimeOf(base);
+  const bool outdated = EndTimeOf(last) < from && last.revision > base.revision;
+  const Micros to = outdated ? last.through : EndTimeOf(last);
+  return {std::min(from, to), to};
+}
+
 Name Extend(const Name& end, const Name& segment) {
   const Micros time = StampedTimeOf(end);
   if (std::pair(segment.last, StampedTimeOf(segment)) <= std::pair(end.last, time)) return end;

@@ -2,6 +2,7 @@
 
 #include <string>
 #include <string_view>
+#include <utility>
 #include <vector>
 
 #include "common/archive/object.h"
@@ -72,6 +73,8 @@ struct Goal {
 inline Micros EndTimeOf(const Name& name) {
   return name.time != 0 ? name.time : name.through;
 }
+// The times to show for a period from a base to `last`. The second is never the earlier.
+std::pair<Micros, Micros> PeriodOf(const Name& base, const Name& last);
 // Returns where a chain ends that has reached `end` and goes on with `segment`. A segment knows
 // only the stamps since its chain began, so the result may have the time of `end`.
 Name Extend(const Name& end, const Name& segment);

@@ -95,6 +95,26 @@ TEST_F(RestoreTest, RefusesATimeBeforeAStampThatTheClocksLaterContradict) {
   EXPECT_EQ(RevisionAt({.time = 350}), 4);
 }
 
+TEST_F(RestoreTest, AClampedStampHidesATimeOnlyIfAWriteHasIt) {
+  learner_.WriteStamped(mvcc::TxnOp(), {500, 0, true});
+  learner_.Seal();
+  EXPECT_EQ(RevisionAt({.time = 450}), 5);
+  learner_.WriteStamped(mvcc::PutOp{.key = "k"}, {500, 0, true});
+  learner_.Seal();
+  EXPECT_EQ(Refusal(450), "a stamp next to it is clamped; it is at one of the revisions 5 to 6");
+}
+
+TEST_F(RestoreTest, ADoubtWithoutAWriteHidesATimeUntilTheLogHasPassedIt) {
+  constexpr Micros kAhead = 60 * kSecond;
+  learner_.Confirm(kAhead);
+  learner_.WriteStamped(mvcc::TxnOp(), {kAhead, kAhead - 600, true});
+  learner_.Seal();
+  EXPECT_EQ(RevisionAt({.time = 700}), 0) << "a write may still come before it";
+  learner_.Confirm(kAhead + 1);
+  learner_.Seal();
+  EXPECT_EQ(RevisionAt({.time = 700}), 5);
+}
+
 TEST_F(RestoreTest, RefusesATimeBeforeTheClustersFirstStamp) {
   EXPECT_EQ(RevisionAt({.time = 99}), 0);
 }
@@ -300,6 +320,15 @@ TEST_F(RestoreTest, EndsAStretchNoEarlierThanItBegins) {
   const Name base = learner_.Base();
   learner_.Seal(450);
   EXPECT_EQ(ReadCoverage(target, Histories()[0])->stretches.back().last, base);
+}
+
+TEST(Period, NeverEndsBeforeItBegins) {
+  using Period = std::pair<Micros, Micros>;
+  const Name unstamped{.kind = Kind::kBase, .through = 500, .revision = 5, .time = 500};
+  EXPECT_EQ(PeriodOf(unstamped, {.through = 700, .revision = 6, .time = 600}), Period(500, 600));
+  EXPECT_EQ(PeriodOf(unstamped, {.through = 400, .revision = 5, .time = 400}), Period(400, 400));
+  EXPECT_EQ(PeriodOf(unstamped, {.through = 700, .revision = 6, .time = 100}), Period(500, 700));
+  EXPECT_EQ(PeriodOf(unstamped, {.through = 300, .revision = 6}), Period(300, 300));
 }
 
 TEST_F(RestoreTest, TellsARolledBackClusterFromTheOldOne) {

@@ -80,7 +80,7 @@ class ArchiveStatusCommand final : public ArchiveCommand {
         fmt::print("  gap{}{}\n", stretch.why_after_gap.empty() ? "" : ": ",
                    EscapeControls(stretch.why_after_gap));
       }
-      fmt::print("  {} to {}\n", EndText(stretch.first), EndText(stretch.last));
+      fmt::print("  {}\n", PeriodText(stretch.first, stretch.last));
     }
     for (const Status& missing : coverage.missing) fmt::print("  {}\n", MessageOf(missing));
   }
@@ -93,9 +93,10 @@ class ArchiveStatusCommand final : public ArchiveCommand {
                 {"restorable", Json::array()},
                 {"missing", Json::array()}};
     for (const archive::Stretch& stretch : coverage.stretches) {
-      Json item = {{"from", TimeText(archive::EndTimeOf(stretch.first))},
+      const auto [from, to] = archive::PeriodOf(stretch.first, stretch.last);
+      Json item = {{"from", TimeText(from)},
                    {"from_revision", stretch.first.revision},
-                   {"to", TimeText(archive::EndTimeOf(stretch.last))},
+                   {"to", TimeText(to)},
                    {"to_revision", stretch.last.revision}};
       if (!stretch.why_after_gap.empty()) item["gap_before"] = stretch.why_after_gap;
       out["restorable"].push_back(item);

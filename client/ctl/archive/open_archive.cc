@@ -27,8 +27,8 @@ bool MayFollow(const archive::Name& name, const archive::Name& end) {
 std::string HistoryLines(const std::vector<const archive::History*>& histories) {
   std::string lines;
   for (const archive::History* history : histories) {
-    lines += fmt::format("\n  {}: {} to {}", HistoryTitle(*history), EndText(BeginOf(*history)),
-                         EndText(EndOf(*history)));
+    lines += fmt::format("\n  {}: {}", HistoryTitle(*history),
+                         PeriodText(BeginOf(*history), EndOf(*history)));
   }
   return lines;
 }
@@ -151,6 +151,12 @@ Failure ErrorOf(const Status& status) {
 
 std::string EndText(const archive::Name& name) {
   return fmt::format("{} (revision {})", TimeText(archive::EndTimeOf(name)), name.revision);
+}
+
+std::string PeriodText(const archive::Name& base, const archive::Name& last) {
+  const auto [from, to] = archive::PeriodOf(base, last);
+  return fmt::format("{} (revision {}) to {} (revision {})", TimeText(from), base.revision,
+                     TimeText(to), last.revision);
 }
 
 std::string LastTimeText(const archive::Name& end) {

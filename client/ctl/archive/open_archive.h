@@ -61,6 +61,8 @@ class OpenArchive {
 Failure ErrorOf(const Status& status);
 // "2027-01-03T14:05:00.000000Z (revision 4711)", for a chain that ends with this object.
 std::string EndText(const archive::Name& name);
+// Two of those, joined by "to".
+std::string PeriodText(const archive::Name& base, const archive::Name& last);
 // A sentence that names the end of what can be restored.
 std::string LastTimeText(const archive::Name& end);
 // "History 5c1d... of cluster 8e9e..."
