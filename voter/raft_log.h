@@ -96,6 +96,10 @@ class RaftLog final : public node::Log {
   void StateTaken(Index index, Term term) override;
   void SkippedTo(Index index) override;
   std::vector<api::Url> Neighbors() const override;
+  std::vector<std::string> LeaderUrls() const override {
+    const replica::Member* const leader = cluster_.members.Find(leader_);
+    return leader == nullptr ? std::vector<std::string>() : leader->peer_urls;
+  }
 
  private:
   bool leads() const { return driver_.status().role == raft::Role::kLeader; }

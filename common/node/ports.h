@@ -50,6 +50,7 @@ struct Facts : TurnFacts {
   mvcc::AttachMode attach_mode = mvcc::AttachMode::kNone;
   std::uint64_t leader_changes = 0;        // the first leader included
   std::shared_ptr<const Members> members;  // voters and what is registered
+  std::vector<std::string> leader_urls{};  // Log::LeaderUrls
   std::uint64_t registry_version = 0;
   replica::MembershipPtr membership{};  // without members: it has never changed
   std::vector<std::pair<NodeId, mvcc::AlarmType>> alarms;

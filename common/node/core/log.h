@@ -104,6 +104,8 @@ class Log {
   virtual bool HasWay() const = 0;
   // The HOST:PORT of Standing::parent, or empty.
   virtual std::string UpstreamAddress() const { return {}; }
+  // The leader's peer URLs by a voter's log, which its store may not have applied yet.
+  virtual std::vector<std::string> LeaderUrls() const { return {}; }
   // What this node tells the registry of itself.
   virtual replica::Registration Own() const = 0;
 

@@ -186,19 +186,20 @@ bool StatusPublisher::Update(Time now, const Log& log, bool needs_snapshot) {
   if (board_.facts().read_leases != from_.read_leases.board()) StateChanged();
   const TurnFacts& told = board_.facts();
   const bool news =
-      (state_changed_ || turn != told || board_.members_due() <= now) && Publish(now, turn);
+      (state_changed_ || turn != told || board_.members_due() <= now) && Publish(now, turn, log);
   deadline_ =
       std::min({evidence.contact.changes_at, recovery_.NextDeadline(), board_.members_due()});
   return news;
 }
 
-bool StatusPublisher::Publish(Time now, const TurnFacts& turn) {
+bool StatusPublisher::Publish(Time now, const TurnFacts& turn, const Log& log) {
   Facts next = board_.facts();
   static_cast<TurnFacts&>(next) = turn;
   next.cluster_id = options_.cluster_id;
   next.node = options_.self;
   next.learner = options_.learner;
   next.attach_mode = mvcc::ModeOf(from_.machine.attachment());
+  next.leader_urls = log.LeaderUrls();
   next.quota_bytes = options_.quota_bytes;
   next.version = from_.machine.version();
   next.read_leases = from_.read_leases.board();

@@ -86,7 +86,7 @@ class StatusPublisher {
   void JudgeLag(const Log::Standing& standing);
   void WarnIfSlow(Time now);
   Evidence Collect(Time now, const Log& log, const Log::Standing& standing);
-  bool Publish(Time now, const TurnFacts& turn);
+  bool Publish(Time now, const TurnFacts& turn, const Log& log);
   void LogChange(const Condition& before, const Facts& next);
   std::uint64_t UnerasedIndexBytes() const;
 

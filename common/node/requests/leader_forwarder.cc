@@ -18,6 +18,13 @@ constexpr Micros kDetourAfter = 300 * kMillisecond;
 constexpr Micros kDetourIdleMax = 10 * kSecond;
 constexpr int kForwardedPerTurnMax = 1000;  // requests sent or given up: some milliseconds of work
 
+// A slow follower's store may not have the leader among its members yet.
+const std::vector<std::string>& LeaderUrlsIn(const Facts& facts) {
+  if (facts.members == nullptr || !facts.leader_urls.empty()) return facts.leader_urls;
+  const auto leader = std::ranges::find(*facts.members, facts.leader, &replica::Registration::id);
+  return leader == facts.members->end() ? facts.leader_urls : leader->peer_urls;
+}
+
 }  // namespace
 
 LeaderForwarder::LeaderForwarder(io::Loop& loop, io::Transport& transport, Rng rng,
@@ -86,17 +93,12 @@ void LeaderForwarder::RequeueKeepAlives(links::Backend& from) {
 }
 
 bool LeaderForwarder::LeaderAddress(api::Url& out) const {
-  if (facts_ != nullptr && facts_->leader != NodeId() && facts_->members != nullptr) {
-    for (const replica::Registration& member : *facts_->members) {
-      if (member.id != facts_->leader || member.peer_urls.empty()) continue;
-      const auto url = api::ParseUrl("peer", member.peer_urls.front());
-      if (url.ok()) {
-        out = *url;
-        return true;
-      }
-    }
-  }
-  return false;
+  if (facts_ == nullptr || facts_->leader == NodeId()) return false;
+  const std::vector<std::string>& urls = LeaderUrlsIn(*facts_);
+  if (urls.empty()) return false;
+  const auto url = api::ParseUrl("peer", urls.front());
+  if (url.ok()) out = *url;
+  return url.ok();
 }
 
 // Each fallback is dialed once without a pause. After that, they share one backoff.
@@ -129,10 +131,7 @@ void LeaderForwarder::Connect() {
     options.first_pause = NextFallbackPause(options);
   } else {
     options.node_id = facts_->leader.value();
-    for (const replica::Registration& member : *facts_->members) {
-      if (member.id != facts_->leader) continue;
-      options.alternates = api::AlternatesTo(address, member.peer_urls);
-    }
+    options.alternates = api::AlternatesTo(address, LeaderUrlsIn(*facts_));
   }
   backend_ = std::make_unique<links::Backend>(loop_, transport_, options, *this, Rng(rng_.Next()));
   backend_->Start();
