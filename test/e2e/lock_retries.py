@@ -54,6 +54,8 @@ class Scene:
         self.cluster.signal(self.node, signal.SIGSTOP)
         try:
             assert not succeeds_within(GIVE_UP_S, self.other, rpc, **request)
+            # The client sends its cancellation in the background, and so within the time of another call.
+            assert not succeeds_within(GIVE_UP_S, self.other, "Range", key=b"k")
             yield
         finally:
             self.cluster.signal(self.node, signal.SIGCONT)
