@@ -130,8 +130,9 @@ struct Request {
   // Of the listener that the client is connected to; null if another node sent the request.
   const ListenerDefault* listener_default = nullptr;
   // The OwnRevisions of a weak read's connection when the read arrived. They are not forwarded.
-  OwnRevision own{};   // the read waits for it
-  OwnRevision seen{};  // a proxy repeats the read if the answer is older
+  OwnRevision own{};        // the read waits for it
+  OwnRevision seen{};       // a proxy repeats the read if the answer is older
+  Revision last_write = 0;  // likewise, but as a linearizable read
 
   const io::Origin& client() const { return origin.port != 0 ? origin : first_origin; }
   std::size_t viewed_bytes() const {

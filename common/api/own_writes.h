@@ -1,5 +1,6 @@
 #pragma once
 
+#include <algorithm>
 #include <string_view>
 
 #include "common/api/node.h"
@@ -21,10 +22,16 @@ inline void RaiseOwnRevision(rpc::Call& call, Revision revision) {
   if (own != nullptr && revision > own->written.revision) own->written = {.revision = revision};
 }
 
+inline void RaiseWriteRevision(rpc::Call& call, Revision revision) {
+  RaiseOwnRevision(call, revision);
+  OwnRevisions* const own = call.own_revisions();
+  if (own != nullptr) own->last_write = std::max(own->last_write, revision);
+}
+
 // `response` needs to have only the header.
-inline void RaiseOwnRevision(rpc::Call& call, Method method, std::string_view response) {
+inline void RaiseWriteRevision(rpc::Call& call, Method method, std::string_view response) {
   ResponseHeader header;
-  if (ReadResponseHeader(method, response, header) != 0) RaiseOwnRevision(call, header.revision);
+  if (ReadResponseHeader(method, response, header) != 0) RaiseWriteRevision(call, header.revision);
 }
 
 // An answer at the same revision shows that it is available, so the next read may wait for it anew.
@@ -36,7 +43,7 @@ inline void RaiseReadRevision(rpc::Call& call, Revision revision) {
 // Raises the revision that a successful response shows. `response` needs to have only the header.
 inline void NoteResponse(rpc::Call& call, Method method, std::string_view request,
                          std::string_view response) {
-  if (MayChangeKeys(method, request)) return RaiseOwnRevision(call, method, response);
+  if (MayChangeKeys(method, request)) return RaiseWriteRevision(call, method, response);
   if (method != Method::kRange && method != Method::kTxn) return;
   ResponseHeader header;
   if (ReadResponseHeader(method, response, header) != 0) RaiseReadRevision(call, header.revision);
@@ -55,6 +62,7 @@ inline void AwaitOwnRevisions(rpc::Call& call, Time now, Request& read) {
   };
   await(own->written, read.own);
   await(own->read, read.seen);
+  read.last_write = own->last_write;
 }
 
 }  // namespace coppice::api

@@ -138,8 +138,6 @@ class CorePort {
   virtual void AskEtcd(std::vector<EtcdQuestion> /*questions*/) {}
   // Sessions of simple tokens that are in use, for the next tick if this process leads.
   virtual void SessionsUsed(std::vector<std::uint64_t> /*sessions*/) {}
-  // The usual duration of a ReadIndex round; 0: unknown.
-  virtual Micros round_trip() const { return 0; }
   // The newest committed entry that this node's log has heard of.
   virtual Index commit() const { return {}; }
   // The same, or the index of a later ReadIndex round, which tells of entries that were not sent.

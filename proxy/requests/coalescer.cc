@@ -88,6 +88,7 @@ COPPICE_FLATTEN GroupId Coalescer::Add(Time now, const api::Request& request,
     group.request.hops = std::max(group.request.hops, request.hops);
     if (request.own.revision > group.request.own.revision) group.request.own = request.own;
     if (request.seen.revision > group.request.seen.revision) group.request.seen = request.seen;
+    group.request.last_write = std::max(group.request.last_write, request.last_write);
     if (request.span) ShareSpan(request.span, group.request.span);
     AddWaiter(now, found, request, std::move(replier));
     return {found, group.generation};
@@ -234,14 +235,14 @@ std::vector<GroupId> Coalescer::Detach(Time now, GroupId id,
   return detached;
 }
 
-void Coalescer::TakeSeen(
-    GroupId id, absl::FunctionRef<bool(const OwnRevision&)> leaves,
+void Coalescer::TakeAhead(
+    GroupId id, absl::FunctionRef<bool(const OwnRevision&, Revision)> ahead,
     absl::FunctionRef<void(api::Request&, std::unique_ptr<api::Replier>)> take) {
   if (!Alive(id)) return;
   const Group& group = *groups_[id.slot];
   for (std::uint32_t next = group.first; next != kNone;) {
     const std::uint32_t index = std::exchange(next, waiters_[next].next);
-    if (!leaves(waiters_[index].seen)) continue;
+    if (!ahead(waiters_[index].seen, waiters_[index].last_write)) continue;
     api::Request request = RequestOf(index);
     take(request, LeaveGroup(index));
   }
@@ -254,6 +255,7 @@ api::Request Coalescer::RequestOf(std::uint32_t waiter) const {
   request.origin = waiters_[waiter].origin;
   request.deadline = waiters_[waiter].deadline;
   request.seen = waiters_[waiter].seen;
+  request.last_write = waiters_[waiter].last_write;
   request.span = {};  // the group's may be another client's
   return request;
 }
@@ -313,10 +315,15 @@ void Coalescer::AddWaiter(Time now, std::uint32_t slot, const api::Request& requ
     index = free_waiters_.back();
     free_waiters_.pop_back();
   }
-  waiters_[index] = {std::move(replier), request.principal,
-                     request.origin,     request.deadline,
-                     request.seen,       slot,
-                     group.last,         kNone,
+  waiters_[index] = {std::move(replier),
+                     request.principal,
+                     request.origin,
+                     request.deadline,
+                     request.seen,
+                     request.last_write,
+                     slot,
+                     group.last,
+                     kNone,
                      group.paced};
   if (group.paced != nullptr) group.paced->pacer.Arrived(now, ConnectionOf(request));
   const auto id = std::bit_cast<std::uint64_t>(GroupId{slot, group.generation});

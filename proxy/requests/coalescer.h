@@ -28,7 +28,7 @@ struct GroupId {
 // client. Reads of keys are shared between principals, so the owner must Detach the clients that
 // may not see the answer; other reads are shared by one principal only. A read that may have
 // to wait for its connection's own revision is shared only with others that wait for the same.
-// What a connection has read (Request::seen) does not divide reads; the owner uses TakeSeen.
+// Request::seen and last_write do not divide reads; the owner uses TakeAhead.
 //
 // A read may join only a group that has not been written: then the upstream read begins after all
 // in it arrived, and a linearizable one stays linearizable. Within a turn identical ones always
@@ -62,8 +62,8 @@ class Coalescer {
   // When Take has something to do though nothing else happened.
   Time NextDeadline() const;
 
-  // The request of a group, with the latest deadline and highest `seen` of its waiters; null once
-  // it is over. The views live as long as the group.
+  // The request of a group, with the latest deadline and highest revisions of its waiters; null
+  // once it is over. The views live as long as the group.
   const api::Request* Find(GroupId id) const {
     return Alive(id) ? &groups_[id.slot]->request : nullptr;
   }
@@ -86,10 +86,10 @@ class Coalescer {
   std::vector<GroupId> Detach(Time now, GroupId id,
                               absl::FunctionRef<bool(const api::Principal&)> stays);
 
-  // Removes the waiters of a written group whose Request::seen `leaves`, and gives each to `take`,
-  // which may call Add. A group that has no waiter left is over.
-  void TakeSeen(GroupId id, absl::FunctionRef<bool(const OwnRevision&)> leaves,
-                absl::FunctionRef<void(api::Request&, std::unique_ptr<api::Replier>)> take);
+  // Removes the waiters of a written group that are `ahead` by their Request::seen and last_write,
+  // and gives each to `take`, which may call Add. A group that has no waiter left is over.
+  void TakeAhead(GroupId id, absl::FunctionRef<bool(const OwnRevision&, Revision)> ahead,
+                 absl::FunctionRef<void(api::Request&, std::unique_ptr<api::Replier>)> take);
 
   // End the group: each waiter gets the answer.
   void Ok(GroupId id, std::span<const std::string_view> pieces, const api::Served& served);
@@ -134,6 +134,7 @@ class Coalescer {
     io::Origin origin;
     Time deadline = kNever;
     OwnRevision seen;
+    Revision last_write = 0;
     std::uint32_t group = kNone;
     std::uint32_t previous = kNone;
     std::uint32_t next = kNone;

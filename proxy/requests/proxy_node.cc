@@ -301,18 +301,27 @@ bool ProxyNode::PassesNewestRules(GroupId id, const links::Backend& link) {
   return status.ok();
 }
 
-// The repeated read waits for the revision in the gate, and its answer is not checked again.
+// A read that missed its connection's write is repeated as a linearizable one. Any other waits for
+// its revision in the gate, and is repeated only once.
 bool ProxyNode::RepeatIfOlder(GroupId id, BackendId backend, std::string_view response) {
   if (!TripOf(id).reads_keys || COPPICE_MUTANT(kKeepOlderAnswer)) return true;
   const api::Request& request = *coalescer_.Find(id);
   api::ResponseHeader header;
   if (api::ReadResponseHeader(request.method, response, header) == 0) return true;
-  if (!gate_.Missed(backend, header.revision, request.seen.revision)) return true;
-  const auto ahead = [&](const OwnRevision& seen) {
-    return seen.revision > header.revision && gate_.MayReach(seen);
+  const Revision needed = std::max(request.seen.revision, request.last_write);
+  if (!gate_.Missed(backend, header.revision, needed)) return true;
+  const auto ahead = [&](const OwnRevision& seen, Revision last_write) {
+    return last_write > header.revision ||
+           (seen.revision > header.revision && gate_.MayReach(seen));
   };
-  coalescer_.TakeSeen(id, ahead, [this](api::Request& again, std::unique_ptr<api::Replier> to) {
+  coalescer_.TakeAhead(id, ahead, [&](api::Request& again, std::unique_ptr<api::Replier> to) {
     again.own = std::exchange(again.seen, {});
+    if (again.last_write > header.revision) {
+      again.consistency.mode = ReadMode::kLinearizable;
+      again.consistency.max_staleness.reset();
+      again.own = {};
+      again.last_write = 0;
+    }
     Enqueue(again, std::move(to), /*read=*/true, /*retry_safe=*/true);
     Count(counters_.reread);
   });

@@ -103,8 +103,8 @@ class ProxyNode final : public api::Node,
   void DetachUnauthorized(GroupId id);
   // Returns whether the group may have the answer from `link`. If not, it is refused or retried.
   bool PassesNewestRules(GroupId id, const links::Backend& link);
-  // Repeats the read for the clients that have read a newer revision than that of the response.
-  // Returns whether others remain.
+  // Repeats the read for the clients that have read or written a newer revision than the
+  // response's. Returns whether others remain.
   bool RepeatIfOlder(GroupId id, BackendId backend, std::string_view response);
   // The groups go on as `from` would have.
   void ContinueTrip(Trip from, const std::vector<GroupId>& groups);

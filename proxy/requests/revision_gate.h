@@ -16,7 +16,8 @@ namespace coppice::proxy {
 // RevisionGate holds a weak read back until a backend is known to have its connection's own
 // revision (ADR 0055). It probes the usual backend with a minimum revision, which every release
 // understands. If that backend lags, the read goes to any other that has the revision, and the
-// leader is probed too. When the wait is over, the usual backend gets the read.
+// leader is probed too. When the wait is over, the usual backend gets the read, and the proxy
+// checks that the answer has the connection's last write.
 //
 // A revision that the connection has only read does not hold a read back: what is known of a
 // backend is a round trip old, so that would favor the one that answered last. The answer is

@@ -76,19 +76,21 @@ TEST_F(RevisionGateTest, AHedgeGoesOnlyWhereTheRevisionOfEverySharerIs) {
   EXPECT_EQ(After(200, Get(7)), "2");
 }
 
-// Reads of connections that have only read. A response is a header and the node's ID.
+// Reads whose answers are checked. A response is a header and the node's ID.
 class SeenRevisionTest : public RevisionGateTest {
  protected:
   SeenRevisionTest() {
     for (TimedNode& node : nodes) node.headers = true;
     Node(4).state.revision = 5;
   }
-  Outcome& GetAfter(Revision seen) {
+  Outcome& GetAfter(Revision seen, Revision event = 0, Revision last_write = 0) {
     api::Request request;
     request.method = api::Method::kRange;
     request.bytes = "key";
     request.consistency.mode = ReadMode::kSerializable;
     request.seen = {seen, since};
+    request.own = {event, since};
+    request.last_write = last_write;
     proxy->Serve(request, std::make_unique<NotingReplier>(outcomes.emplace_back()));
     return outcomes.back();
   }
@@ -148,6 +150,18 @@ TEST_F(SeenRevisionTest, ALostRevisionDelaysOnlyItsConnectionAndOnlyOnce) {
   EXPECT_EQ(ServerAfter(80, ahead), '-');
   EXPECT_EQ(ServerAfter(20, ahead), '4');
   EXPECT_EQ(ServerAfter(2, GetAfter(7)), '4');
+  EXPECT_EQ(Total("reread"), 1U);
+}
+
+TEST_F(SeenRevisionTest, OnlyTheWriterOfAMissingRevisionWaitsForARound) {
+  for (TimedNode& node : nodes) node.round = kSecond;
+  const Outcome& writer = GetAfter(0, 7, 7);
+  const Outcome& watcher = GetAfter(0, 7, 0);
+  const Outcome& earlier_writer = GetAfter(0, 7, 5);
+  EXPECT_EQ(ServerAfter(200, writer), '-');
+  EXPECT_EQ(watcher.body.back(), '4');
+  EXPECT_EQ(earlier_writer.body.back(), '4');
+  EXPECT_NE(ServerAfter(1000, writer), '-');
   EXPECT_EQ(Total("reread"), 1U);
 }
 

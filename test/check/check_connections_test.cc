@@ -62,6 +62,15 @@ TEST_F(CheckConnectionsTest, TheWaitCountsFromTheLastReadAtThatRevision) {
   EXPECT_TRUE(WentBack());
 }
 
+TEST_F(CheckConnectionsTest, NoWaitExcusesAMissedWrite) {
+  Read(5).kind = RecordKind::kPut;
+  Read(5);
+  EXPECT_FALSE(CheckHistory(script.history()).Has("connection-writes"));
+  script.Wait(kSecond);
+  Read(4);
+  EXPECT_TRUE(CheckHistory(script.history()).Has("connection-writes"));
+}
+
 TEST_F(CheckConnectionsTest, TheConnectionIsRecorded) {
   const Record& read = Read(5);
   EXPECT_EQ(*ParseRecord(FormatRecord(read)), read);

@@ -4,16 +4,19 @@
 import contextlib
 import http.client
 import json
+import math
 import time
+
+import grpc
 
 import harness
 from cluster.metrics import Scrape
 from support import stubs
-from support.auth_client import Client, Refused, expect, to_json
+from support.auth_client import Client, expect, to_json
 from support.relayed import relayed
 
 ROUNDS = 20
-WAIT_S = 0.085  # on a busy machine, a read that has waited this long may miss
+WAIT_S = 0.085  # on a busy machine, a read that has waited this long may miss an event or an earlier read
 GET = {"key": b"k", "serializable": True}
 BOUNDED = [("coppice-consistency", "bounded"), ("coppice-max-staleness", "1h")]
 
@@ -22,25 +25,21 @@ def revision(response):
     return int(response["header"]["revision"])
 
 
-def check(write, read):
+def check(write, read, patience_s=math.inf):
     """Both return a revision, and `read` is given that of the write."""
     seen = 0
     for _ in range(ROUNDS):
         written = write()
         began = time.monotonic()
         found = read(written)
-        assert found >= written or time.monotonic() - began >= WAIT_S, f"read {found} after {written}"
+        assert found >= written or time.monotonic() - began >= patience_s, f"read {found} after {written}"
         seen += found >= written
     assert seen > 0, "every read gave up"
 
 
 def every_kind_of_read(client, _address, _other):
     def at_revision(written):
-        try:
-            return revision(client.call("Range", revision=written, **GET))
-        except Refused as error:
-            assert "future revision" in error.status[1], error
-            return 0
+        return revision(client.call("Range", revision=written, **GET))
 
     def bounded(_):
         path, _, request, response = stubs.METHODS["KV", "Range"]
@@ -78,6 +77,12 @@ def the_gateway(_client, address, _other):
         check(lambda: post("put", {"key": b"k"}), lambda _: post("range", GET))
 
 
+def outcome_of_a_short_read(client):
+    path, _, request, response = stubs.METHODS["KV", "Range"]
+    call = client.channel.unary_unary(path, request.SerializeToString, response.FromString)
+    return call.future(request(**GET), 1).code()
+
+
 def lag(cluster, network, lagging, delay_s):
     for voter in cluster.nodes("voter"):
         for name in ("l1", "l2"):
@@ -98,7 +103,7 @@ def events_through_a_proxy(cluster, network, other):
 
         for lagging in ("l1", "l2"):
             lag(cluster, network, lagging, 0.02)
-            check(event, lambda _: revision(client.call("Range", **GET)))
+            check(event, lambda _: revision(client.call("Range", **GET)), WAIT_S)
 
 
 def reads_through_a_proxy(cluster, network, other):
@@ -166,14 +171,26 @@ def an_abandoned_read_does_not_delay_a_stop():
         assert (took := time.monotonic() - began) < 5, f"the learner took {took:.1f} s to stop"
 
 
-def a_node_that_cannot_catch_up_still_answers():
-    with relayed(1, 1) as (cluster, network), stubs.channel(cluster.node("p1").client) as channel:
+def a_node_that_cannot_catch_up_answers_all_but_the_writer():
+    with relayed(1, 1) as (cluster, network), stubs.channel(cluster.node("p1").client) as channel, \
+            stubs.channel(cluster.node("p1").client) as readers_channel:
         client = Client(channel)
         network.block("v1", "l1")
         check(lambda: client.put(b"k"), lambda _: revision(client.call("Range", **GET)))
         client.put(b"k")
         cluster.kill("v1")
-        expect(client.call("Range", **GET).get("kvs"), None)
+        expect(Client(readers_channel).call("Range", **GET).get("kvs"), None)
+        expect(outcome_of_a_short_read(client), grpc.StatusCode.DEADLINE_EXCEEDED)
+
+
+def a_lagging_learner_waits_for_the_write():
+    with relayed(3, 1) as (cluster, network), stubs.channel(cluster.node("l1").client) as channel:
+        client = Client(channel)
+        for voter in cluster.nodes("voter"):
+            network.delay(voter.name, "l1", 0 if voter.name == harness.leader(cluster) else 0.2)
+        for _ in range(3):
+            written = client.put(b"k")
+            assert (found := revision(client.call("Range", **GET))) >= written, f"read {found} after {written}"
 
 
 def main():
@@ -191,8 +208,8 @@ def main():
                         results.case(f"{tier}: {case.__name__.replace('_', ' ')}", case, Client(channel), address,
                                      Client(to_leader))
             results.each([events_through_a_proxy, reads_through_a_proxy], cluster, network, Client(to_leader))
-    results.each([a_node_that_cannot_catch_up_still_answers, a_revision_that_is_lost_does_not_stop_reads,
-                  an_abandoned_read_does_not_delay_a_stop])
+    results.each([a_node_that_cannot_catch_up_answers_all_but_the_writer, a_lagging_learner_waits_for_the_write,
+                  a_revision_that_is_lost_does_not_stop_reads, an_abandoned_read_does_not_delay_a_stop])
     return results.close()
 
 

@@ -88,7 +88,7 @@ void Contender::Win() {
   const std::size_t prefix_bytes = arena_.NamespaceOf(*call_).size();
   place.name.erase(0, prefix_bytes);
   place.key.erase(0, prefix_bytes);
-  RaiseOwnRevision(*call_, std::max<Revision>(bid_.header().revision(), place.revision));
+  RaiseWriteRevision(*call_, std::max<Revision>(bid_.header().revision(), place.revision));
   std::string response;
   encode_(bid_.header(), place, response);
   const std::string_view piece = response;

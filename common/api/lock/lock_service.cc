@@ -229,7 +229,7 @@ class LockService::Exchange final : public StreamHandler {
         call->context = nullptr;
         const std::string_view piece = out;
         if (status.ok() && translation.method != Method::kRange) {
-          RaiseOwnRevision(*call, translation.method, response);
+          RaiseWriteRevision(*call, translation.method, response);
         }
         if (done.ok()) call->Write({&piece, 1});
         call->Finish(LockStatusOf(done));

@@ -43,7 +43,7 @@ void Releaser::OnAnswer(const Status& status, std::string_view response) {
   const Status taken = status.ok() ? release_.Take(response) : status;
   if (!taken.ok()) return call_->Finish(LockStatusOf(taken));
   if (release_.state().step != Release::Step::kDone) return turns_.Now();
-  RaiseOwnRevision(*call_, release_.header().revision());
+  RaiseWriteRevision(*call_, release_.header().revision());
   v3lockpb::UnlockResponse released;  // a ResignResponse has the same encoding
   *released.mutable_header() = release_.header();
   const std::string bytes = released.SerializeAsString();

@@ -404,9 +404,6 @@ void ReplicaCore::StepGate(Time now) {
   if (to_gate_.empty()) return;
   ReadGate::Output out;
   gate_.Step(now, to_gate_, out);
-  if (const Micros known = gate_.round_trip(); known != 0) {
-    round_trip_.store(known, std::memory_order_relaxed);
-  }
   if (options_.tracing != nullptr)
     options_.tracing->rounds.Observe(to_gate_, out, log_->standing().leads);
   to_gate_.clear();

@@ -1,6 +1,5 @@
 #pragma once
 
-#include <atomic>
 #include <cstddef>
 #include <cstdint>
 #include <functional>
@@ -88,7 +87,6 @@ class ReplicaCore final : public CorePort, private io::TurnTask {
   void AskLessor(std::vector<replica::Lessor::Question> questions) override;
   void AskEtcd(std::vector<EtcdQuestion> questions) override;
   void SessionsUsed(std::vector<std::uint64_t> sessions) override;
-  Micros round_trip() const override { return round_trip_.load(std::memory_order_relaxed); }
   Index commit() const override { return Index(board_.commit()); }
   Index leader_commit() const override { return Index(board_.leader_commit()); }
   void ReadLeaseWanted() override;
@@ -163,7 +161,6 @@ class ReplicaCore final : public CorePort, private io::TurnTask {
   Applier applier_;
   SnapshotPlanner snapshots_{options_.memory, options_.learner, machine_, applier_};
   replica::ReadGate gate_;
-  std::atomic<Micros> round_trip_{0};  // the gate's, for the I/O loops
   WaitTracker waits_;
   TailServer tail_;
   ReadLeases read_leases_;

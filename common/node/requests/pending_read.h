@@ -24,12 +24,8 @@ struct Reads::Pending : replica::ReadNode, Recycled<Pending> {
   bool paced = false;     // the pacer counts it
   ReadPacing pacing;
   trace::SpanRef span;
-  // What the request asked for, while the read waits for its connection's own revision instead.
-  struct Bounds {
-    Revision min_revision;
-    Time deadline;
-  };
-  std::optional<Bounds> requested;
+  // The request's minimum revision, while the read waits for its connection's own revision instead.
+  std::optional<Revision> requested_revision;
 };
 
 }  // namespace coppice::node

@@ -117,16 +117,10 @@ void Reads::Add(const api::Request& request, Revision revision, ReadBody&& body,
                 std::unique_ptr<api::Replier> replier) {
   arrived_.push_back(MakePending(request, std::move(body), std::move(replier)));
   arrived_.back()->revision = revision;
-  if (request.own.revision != 0) AwaitOwn(request.own, *arrived_.back());
-}
-
-void Reads::AwaitOwn(const OwnRevision& own, Pending& read) {
-  if (own.revision <= store_.View(options_.loop).revision) return;
-  const Time until = own.WaitUntil(core_.round_trip());
-  if (until <= io_loop_.now()) return;
-  read.requested = Pending::Bounds{read.consistency.min_revision, read.deadline};
-  read.consistency.min_revision = own.revision;
-  read.deadline = std::min(read.deadline, until);
+  if (request.own.revision == 0) return;
+  // Events come from this node's own store, so a revision that it lacks is that of a write.
+  Pending& read = *arrived_.back();
+  read.requested_revision = std::exchange(read.consistency.min_revision, request.own.revision);
 }
 
 void Reads::AddSurvey(const api::Request& request, Survey survey,
@@ -289,14 +283,11 @@ void Reads::Answer(replica::ReadNode& node, replica::ReadVerdict verdict) {
   PendingPtr read(static_cast<Pending*>(&node));
   if (std::exchange(read->paced, false)) pacer_.Ended();
   if (read->span) read->span->EndPhase();
-  if (read->requested) {
-    read->consistency.min_revision = read->requested->min_revision;
-    read->deadline = read->requested->deadline;
-    read->requested.reset();
-    if (verdict != replica::ReadVerdict::kServe) {
-      arrived_.push_back(std::move(read));
-      return options_.wake();
-    }
+  if (verdict == replica::ReadVerdict::kFutureRevision && read->requested_revision) {
+    // Not even the leader has the write, as after the restore of an attached etcd.
+    read->consistency.min_revision = *std::exchange(read->requested_revision, std::nullopt);
+    arrived_.push_back(std::move(read));
+    return options_.wake();
   }
   if (verdict != replica::ReadVerdict::kServe) {
     return read->replier->Fail(

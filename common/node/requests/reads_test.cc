@@ -160,18 +160,27 @@ TEST_F(ReadsTest, AWeakReadWaitsForItsConnectionsRevision) {
   EXPECT_NE(client.body.find("written"), std::string::npos);
 }
 
-TEST_F(ReadsTest, AWeakReadWaitsOnlyOnceForARevisionThatDoesNotCome) {
+TEST_F(ReadsTest, AWeakReadDoesNotGiveUpOnItsConnectionsWrite) {
   options.wake = [] {};
   Make();
   own = {302, clock.now};
-  const Client& first = Ask(Get("k7"));
+  const Client& client = Ask(Get("k7"));
   Turn();
-  clock.now += 100 * kMillisecond;
+  clock.now += kSecond;
   Turn();
-  const Client& second = Ask(Get("k7"));
   Turn();
-  EXPECT_NE(first.body.find("k7"), std::string::npos);
-  EXPECT_EQ(second.body, first.body);
+  EXPECT_EQ(client.answers, 0);
+}
+
+TEST_F(ReadsTest, AWeakReadIsServedOnceARoundShowsThatNoNodeHasTheWrite) {
+  options.wake = [] {};
+  Make();
+  own = {302, clock.now};
+  const Client& client = Ask(Get("k7"));
+  Turn();
+  reads->ServeAsked(clock.now, 0);
+  Turn();
+  EXPECT_NE(client.body.find("k7"), std::string::npos);
 }
 
 TEST_F(ReadsTest, ALargeValueIsNotCopiedForAClientWithoutRoom) {

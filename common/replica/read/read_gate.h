@@ -141,7 +141,6 @@ class ReadGate {
   // What local reads wait for.
   bool AwaitsRound() const;
   bool AwaitsApply() const;
-  Micros round_trip() const { return srtt_; }
 
  private:
   struct Child {

@@ -171,7 +171,6 @@ TEST(ReadGate, ASlowUpstreamsFirstAnswerServesWhoWasInTheRoundThen) {
   ASSERT_EQ(f.out.serve.size(), 1U);
   EXPECT_EQ(f.out.serve[0].loop, 0) << "the other one came after the round had left";
   EXPECT_EQ(f.gate.fresh_as_of(), asked);
-  EXPECT_EQ(f.gate.round_trip(), kSecond);
 }
 
 TEST(ReadGate, ARefusalOfAnOlderTryDoesNotEndTheRound) {

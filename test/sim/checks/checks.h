@@ -74,7 +74,7 @@ struct Evidence {
 
 // U1 U2 U5 once, L1 L2, B1 B2 B3, S1 S2, sessions, live, patience; U4 of HashKV.
 void CheckOps(const Evidence& evidence, Findings& findings);
-// connection-reads.
+// connection-reads, connection-writes.
 void CheckConnections(const Evidence& evidence, Findings& findings);
 // W1 to W13, and what creation promises: L1, B1, B2, sessions, watch-created.
 void CheckWatches(const Evidence& evidence, Findings& findings, Coverage& coverage);
