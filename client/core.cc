@@ -51,6 +51,9 @@ void Core::On(const Begin& begin) {
     return FinishWith(entry, Outcome::kNotDone,
                       MakeStatus(StatusCode::kInvalidArgument, "no such endpoint"));
   }
+  if (const Status bound = CheckBound(begin.options); !bound.ok()) {
+    return FinishWith(entry, Outcome::kNotDone, bound);
+  }
   if (begin.deadline <= now_) return FinishWith(entry, Outcome::kNotDone, OutOfTime(OkStatus()));
   request.tried.assign(endpoints_.size(), false);
   Dispatch(entry);

@@ -27,6 +27,23 @@ TEST(ClientCore, AnAnswerFinishesTheRequest) {
   EXPECT_EQ(h.core.NextDeadline(), kNever);
 }
 
+TEST(ClientCore, TheSessionsRevisionIsNoBoundForABoundedRead) {
+  CoreHarness h(1);
+  h.Start(Kind::kRead);
+  h.Answer(h.Sent(), 5);
+  for (const CallOptions& options :
+       {CallOptions{.mode = ReadMode::kBounded},
+        CallOptions{.metadata = {{"coppice-consistency", "bounded"}}}}) {
+    h.Start(Kind::kRead, options);
+    EXPECT_FALSE(h.Only<Send>().has_value());
+    EXPECT_EQ(h.Finished().status.code(), StatusCode::kInvalidArgument);
+  }
+  h.Start(Kind::kRead, {.mode = ReadMode::kBounded, .max_staleness = kSecond});
+  EXPECT_TRUE(h.Only<Send>().has_value());
+  h.Start(Kind::kRead, {.mode = ReadMode::kBounded, .metadata = {{"coppice-min-revision", "7"}}});
+  EXPECT_TRUE(h.Only<Send>().has_value());
+}
+
 TEST(ClientCore, AReadThatMeetsUnavailableIsSentToTheNextEndpointAtOnce) {
   CoreHarness h(3, InOrder());
   h.Start(Kind::kRead);

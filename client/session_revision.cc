@@ -118,6 +118,17 @@ Metadata MetadataFor(const CallOptions& options, const SessionRevision& session)
   return out;
 }
 
+Status CheckBound(const CallOptions& options) {
+  const Metadata sent = MetadataFor(options, {});
+  const Metadata::value_type bounded(kConsistency, NameOf(ReadMode::kBounded));
+  if (std::find(sent.begin(), sent.end(), bounded) == sent.end() || HasKey(sent, kMaxStaleness) ||
+      MinRevisionOf(sent) != 0) {
+    return OkStatus();
+  }
+  return MakeStatus(StatusCode::kInvalidArgument,
+                    "a bounded read needs a maximum staleness, such as 250 ms");
+}
+
 bool SendsSessionToken(const CallOptions& options) {
   return options.in_session && !HasKey(options.metadata, kMinRevision);
 }

@@ -36,6 +36,9 @@ class SessionRevision {
 // The metadata of one attempt.
 Metadata MetadataFor(const CallOptions& options, const SessionRevision& session);
 
+// Refuses a bounded read whose only bound would be the session's revision, which can be of any age.
+Status CheckBound(const CallOptions& options);
+
 // Whether MetadataFor sends the session's token, and not one of the caller's or none.
 bool SendsSessionToken(const CallOptions& options);
 

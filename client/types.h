@@ -35,7 +35,7 @@ enum class Outcome : std::uint8_t {
 };
 
 // How one request wants to be served (docs/using/consistency.md). The values are checked by the
-// server.
+// server, but the client itself refuses kBounded without a bound.
 struct CallOptions {
   std::optional<ReadMode> mode{};         // coppice-consistency
   std::optional<Micros> max_staleness{};  // coppice-max-staleness
