@@ -1,6 +1,6 @@
 coppice_library(base
   SOURCES byte_semaphore.cc check.cc coding.cc crc32c.cc duration.cc entry.cc failpoint.cc failpoint_rules.cc log.cc metrics.cc pem_text.cc
-          disk_quota.cc memory_plan.cc printable.cc receive_window.cc stray_text.cc thread.cc version.cc
+          disk_quota.cc last_words.cc memory_plan.cc printable.cc receive_window.cc stray_text.cc thread.cc version.cc
   DEPS absl::status absl::statusor absl::strings absl::time fmt::fmt Threads::Threads)
 
 coppice_test(base_test

@@ -3,8 +3,11 @@
 #include <poll.h>
 #include <unistd.h>
 
+#include <array>
 #include <cstdio>
 #include <cstdlib>
+
+#include "common/base/last_words.h"
 
 namespace coppice {
 
@@ -12,8 +15,9 @@ void CheckFailed(const char* file, int line, const char* what) {
   // A pipe that nobody reads must not keep a broken process alive.
   pollfd output{STDERR_FILENO, POLLOUT, 0};
   if (::poll(&output, 1, /*timeout=*/1000) == 0) std::abort();
-  std::fprintf(stderr, "%s:%d: invariant broken: %s\n", file, line, what);
-  std::fflush(stderr);
+  std::array<char, 1024> message{};
+  std::snprintf(message.data(), message.size(), "%s:%d: invariant broken: %s", file, line, what);
+  WriteLastWords(message.data());
   std::abort();
 }
 

@@ -4,13 +4,13 @@
 
 #include <chrono>
 #include <condition_variable>
-#include <cstdio>
 #include <cstdlib>
 #include <deque>
 #include <mutex>
 #include <system_error>
 #include <utility>
 
+#include "common/base/last_words.h"
 #include "common/base/log.h"
 
 namespace coppice {
@@ -21,7 +21,7 @@ constexpr const char* kNoThread =
 constexpr std::chrono::milliseconds kThreadRetry{100};
 
 [[noreturn]] void ExitWithoutThread() {
-  std::fprintf(stderr, "%s\n", kNoThread);  // the log needs a thread too
+  WriteLastWords(kNoThread);  // the log needs a thread too
   std::_Exit(1);
 }
 

@@ -2,19 +2,28 @@
 
 #include <fcntl.h>
 #include <fmt/format.h>
+#include <google/protobuf/stubs/common.h>
 #include <unistd.h>
 
 #include <algorithm>
 #include <array>
 #include <cerrno>
 #include <chrono>
+#include <cstdio>
 #include <iterator>
 #include <system_error>
 
 #include "absl/strings/ascii.h"
 #include "common/base/failpoint.h"
+#include "common/base/last_words.h"
 #include "common/io/loop.h"
 #include "common/process/log_writers.h"
+
+#if GOOGLE_PROTOBUF_VERSION < 4022000
+#include <google/protobuf/stubs/logging.h>
+#else
+#include "absl/log/globals.h"
+#endif
 
 namespace coppice::process {
 namespace {
@@ -85,6 +94,34 @@ std::string_view FormatInto(LogLineBuffer& line, LogLevel level, std::string_vie
   return {line.data(), static_cast<std::size_t>(end - line.data())};
 }
 
+// Truncates a long message, and replaces what JSON would escape.
+std::string_view FormatAnyInto(LogLineBuffer& line, LogLevel level, std::string_view message) {
+  std::array<char, 384> text{};
+  message = message.substr(0, text.size());
+  std::replace_copy_if(
+      message.begin(), message.end(), text.begin(),
+      [](unsigned char c) { return c == '"' || c == '\\' || c < 0x20; }, '?');
+  return FormatInto(line, level, {text.data(), message.size()});
+}
+
+void WriteLastLogLine(std::string_view message) {
+  LogLineBuffer buffer{};
+  const std::string_view line = FormatAnyInto(buffer, LogLevel::kError, message);
+  std::fwrite(line.data(), 1, line.size(), stderr);
+}
+
+// Protobuf would print a line to stderr for each request with invalid UTF-8 in a string.
+void SilenceProtobuf() {
+#if GOOGLE_PROTOBUF_VERSION < 4022000
+  google::protobuf::SetLogHandler(
+      [](google::protobuf::LogLevel level, const char*, int, const std::string& message) {
+        if (level == google::protobuf::LOGLEVEL_FATAL) WriteLastLogLine(message);
+      });
+#else
+  absl::SetMinLogLevel(absl::LogSeverityAtLeast::kFatal);
+#endif
+}
+
 std::string_view FormatDropNotice(std::uint64_t count, LogLineBuffer& line) {
   std::array<char, 128> text{};
   fmt::format_to_n(text.data(), text.size() - 1,
@@ -142,19 +179,16 @@ std::string FormatLogLine(LogFormat format, LogLevel level, std::int64_t unix_mi
 
 void LogWithoutAllocating(LogLevel level, std::string_view message) {
   if (!LogEnabled(level)) return;
-  std::array<char, 384> text{};
-  message = message.substr(0, text.size());
-  std::replace_copy_if(
-      message.begin(), message.end(), text.begin(),
-      [](unsigned char c) { return c == '"' || c == '\\' || c < 0x20; }, '?');
   LogLineBuffer line{};
-  WriteToLogOutputs(FormatInto(line, level, {text.data(), message.size()}));
+  WriteToLogOutputs(FormatAnyInto(line, level, message));
   FlushLogOutputs();
 }
 
 void SetUpLogging(LogLevel lowest, LogFormat format) {
   g_format = format;
   SetLogSink(&WriteLogLine, lowest);
+  SetLastWordsWriter(&WriteLastLogLine);
+  SilenceProtobuf();
 }
 
 void SetLogOutputs(const std::vector<std::string>& outputs) {

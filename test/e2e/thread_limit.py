@@ -2,6 +2,7 @@
 """Nodes keep working when the system refuses them new threads, and one backup cannot take down several nodes.
 Arguments select cases by a part of their names."""
 
+import json
 import os
 import shutil
 import subprocess
@@ -81,7 +82,7 @@ def a_start_without_threads_says_why():
     def attempt(cluster):
         command = [*UNPRIVILEGED, "prlimit", "--nproc=1", *cluster.command(cluster.node("l1"))]
         done = subprocess.run(command, capture_output=True, text=True, timeout=60, check=False)
-        assert done.returncode == 1 and "cannot start a thread" in done.stderr, done
+        assert done.returncode == 1 and "cannot start a thread" in json.loads(done.stderr.splitlines()[-1])["msg"], done
     limited(attempt)
 
 
