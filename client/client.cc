@@ -82,7 +82,7 @@ CallResult Client::Run(Kind kind, const CallOptions& options, const Attempt& att
     } else if (const auto* finish = std::get_if<Finish>(&effect)) {
       // The core cannot know that the deadline passed before the call itself was sent.
       result.outcome = result.login_failed ? Outcome::kNotDone : finish->outcome;
-      result.status = finish->status;
+      result.status = result.login_failed ? BlameLogin(finish->status) : finish->status;
       return result;
     }
   }

@@ -36,6 +36,13 @@ bool IsTokenError(const Status& status) {
   });
 }
 
+Status BlameLogin(const Status& status) {
+  if (status.code() != StatusCode::kDeadlineExceeded) return status;
+  return MakeStatus(status.code(),
+                    std::string(MessageOf(status)) +
+                        "; the login did not complete, and needs a quorum of voters");
+}
+
 bool IsAuthDisabled(const Status& status) {
   return MessageOf(status) == "etcdserver: authentication is not enabled";
 }

@@ -27,6 +27,8 @@ inline constexpr std::string_view kTokenKey = "token";
 bool IsTokenError(const Status& status);
 // Whether the status is the server's answer to a login while authentication is disabled.
 bool IsAuthDisabled(const Status& status);
+// Returns the status of a call that ended before it had a token. A timeout then names the login.
+Status BlameLogin(const Status& status);
 // Returns the authentication or permission error in a watch's cancel_reason, which etcd formats as
 // "rpc error: code = NAME desc = MESSAGE". Returns nothing for any other reason.
 std::optional<Status> AuthErrorOfWatch(std::string_view cancel_reason);

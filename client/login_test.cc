@@ -224,6 +224,7 @@ TEST(Login, AHangingLoginRespectsDeadlinesAndCancellation) {
   const auto put = client.Put({}, {.timeout = 50 * kMillisecond});
   EXPECT_EQ(put.status.code(), StatusCode::kDeadlineExceeded);
   EXPECT_EQ(put.outcome, Outcome::kNotDone);
+  EXPECT_TRUE(MessageOf(put.status).ends_with("needs a quorum of voters")) << put.status;
   EXPECT_EQ(server.logins, 1);
   watcher->Cancel();
   EXPECT_FALSE(next.get());

@@ -73,7 +73,7 @@ bool Watcher::Do(const Effect& effect, etcdserverpb::WatchResponse& out) {
     return Deliver(*deliver, out);
   } else if (const auto* finish = std::get_if<Finish>(&effect)) {
     ended_ = true;
-    status_ = finish->status;
+    status_ = login_failed_ ? BlameLogin(finish->status) : finish->status;
     compact_revision_ = finish->compact_revision;
     if (held_.canceled()) out = std::exchange(held_, {});
     Close();

@@ -100,18 +100,14 @@ class ClusterCommand final : public Command {
   // A login needs a quorum, but /readyz needs no login.
   static void PrintUnreadyEndpoints(const Context& context, const Failure& failure) {
     constexpr std::string_view kFailed = " failed: ";
-    const std::string& error = failure.message;
-    if (error != "context deadline exceeded" && !error.ends_with("request timed out") &&
-        !error.ends_with("no leader")) {
-      return;
-    }
+    if (!failure.message.ends_with(kLoginNeedsQuorum)) return;
     for (const std::string& endpoint : context.session.endpoints()) {
       const std::string checks = FetchPage(endpoint, "/readyz", context.options).value_or("");
       const std::size_t found = checks.find(kFailed);
       if (found == std::string::npos) continue;
       const std::string reason = checks.substr(found + kFailed.size());
-      fmt::print(stderr, "{} is unready: {}. A login needs a quorum of voters.\n",
-                 Printable(endpoint), Printable(reason.substr(0, reason.find('\n'))));
+      fmt::print(stderr, "{} is unready: {}.\n", Printable(endpoint),
+                 Printable(reason.substr(0, reason.find('\n'))));
     }
   }
 

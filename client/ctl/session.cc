@@ -119,17 +119,20 @@ Outcome Session::Report(const client::CallResult& result) const {
     return {};
   }
   if (!result.reached) return Unreachable();
+  if (!result.login_failed) return Failure{kExitError, Explain(result.status)};
   // etcdctl logs in while it connects, hence the exit status.
-  return Failure{result.login_failed ? kExitBadConnection : kExitError, Explain(result.status)};
+  Failure failure{kExitBadConnection, Explain(result.status)};
+  const StatusCode code = result.status.code();
+  if (code == StatusCode::kDeadlineExceeded || code == StatusCode::kUnavailable) {
+    failure.message += kLoginNeedsQuorum;
+  }
+  return failure;
 }
 
 Outcome Session::ReportLogin(const client::CallResult& result, std::string_view instead) const {
   Outcome failed = Report(result);
-  const StatusCode code = result.status.code();
-  if (failed && result.reached &&
-      (code == StatusCode::kDeadlineExceeded || code == StatusCode::kUnavailable)) {
-    failed->message += fmt::format(
-        "\nA login needs a quorum. Without one, use a client certificate, or {}", instead);
+  if (failed && failed->message.ends_with(kLoginNeedsQuorum)) {
+    failed->message += fmt::format(", or {}", instead);
   }
   return failed;
 }

@@ -10,6 +10,10 @@
 
 namespace coppice::ctl {
 
+// Ends the message of a login that got no verdict.
+constexpr std::string_view kLoginNeedsQuorum =
+    "\nThe login did not complete. A login needs a quorum. Without one, use a client certificate";
+
 // What every command shares.
 struct Options {
   std::string endpoints = "127.0.0.1:2379";

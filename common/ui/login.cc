@@ -37,6 +37,9 @@ class PageLogin final : public api::OwnAnswers {
     if (status.ok() && CurrentEpoch() != epoch_) return Ask();
     if (status.ok()) {
       done_(node_.authenticator()->NewPageSession(credentials_.name));
+    } else if (status.code() == StatusCode::kUnavailable ||
+               status.code() == StatusCode::kDeadlineExceeded) {
+      done_(Annotate(status, "cannot check the password, which needs a quorum of voters"));
     } else {
       done_(status);
     }

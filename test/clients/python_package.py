@@ -221,6 +221,13 @@ class OnCoppice(Sessions, Case):
         with self.assertRaises(library.InvalidArgumentError):
             await self.connect("COPPICE_CURRENT", password="wrong").connect()
 
+    @unittest.skipUnless(AETCD, "etcd3 logs in by itself")
+    async def test_a_timeout_names_the_login(self):
+        host, port = os.environ["COPPICE_CURRENT"].split(":")
+        client = coppice.attach(library.Client(host, int(port), USER, PASSWORD, timeout=1e-6), tls=TLS)
+        with self.assertRaisesRegex(library.ConnectionTimeoutError, "login.*quorum"):
+            await client.connect()
+
     async def test_mistakes_are_refused(self):
         for bound in (None, "500ms", -1, math.inf, math.nan):
             self.assertRaises(ValueError, coppice.bounded, bound)

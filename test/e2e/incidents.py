@@ -165,6 +165,8 @@ def cluster_explains_a_login_without_a_quorum(_):
             cluster.kill(name)
         words = ("--user=root:secret", "--command-timeout=1s", "--dial-timeout=1s", "cluster")
         eventually(lambda: "is unready: no voter or learner is ready" in coppicectl.run(proxy, *words).stderr)
+        for command in (["get", "k", "--consistency=s"], ["put", "k", "v"]):
+            assert "A login needs a quorum" in coppicectl.fails(proxy, *words[:-1], *command)
 
 
 def cluster_shows_utilization_without_a_metrics_port(nodes):

@@ -135,6 +135,9 @@ async def _connect_with_tls(client: Any, tls: Any) -> None:
     except BaseException as error:
         await channel.close()
         if isinstance(error, grpc.aio.AioRpcError):
+            if error.code() == grpc.StatusCode.DEADLINE_EXCEEDED:
+                raise exceptions.ConnectionTimeoutError(
+                    f"{error.details()}; the login did not complete, and needs a quorum of voters") from error
             exceptions._handle_exception(error)  # raises aetcd's exception for the code
         raise
     client.channel = channel
