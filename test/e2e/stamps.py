@@ -154,6 +154,8 @@ def shows_authors_only_to_root(cluster: auth_cluster.Coppice) -> None:
     for name in ("l1", "p1"):
         tool, client = tool_at(cluster, name), cluster.login(name, "zoë")
         expect(set(trail(tool, f"/app/a --stamps {as_user}")[0]), {"revision", "time", "puts", "deletes", "changes"})
+        assert "needs the root role" in tool.run(f"history /app/a --stamps {as_user}").stderr
+        assert "root role" not in tool.run(f"history /app/a --stamps {as_root}").stderr
         expect(tool.ok(f"get /app/a --as-of=now {as_user}"), "/app/a\nx\n")
         tool.fails(f"history /app/a --by=root {as_user}", 1, "needs the root role")
         expect(client.status("Stamps", changes=[{"key": b"/secret", "revision": secret}])[0], DENIED)

@@ -80,6 +80,9 @@ class HistoryCommand final : public Command {
     if (Outcome failed = reader.Refresh()) return failed;
     if (StampsResponse none; filter_.stamps) {
       if (Outcome failed = AskServerForStamps(reader, filter_)({}, none)) return failed;
+      if (none.authors_hidden()) {
+        fmt::print(stderr, "Authors are not shown: that needs the root role.\n");
+      }
     }
     if (start_ == 0 && since_.empty() && !follow_) return ListNewest(reader, context.options);
     Revision first = 0;
