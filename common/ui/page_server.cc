@@ -18,12 +18,14 @@
 #include "common/io/fair_queue.h"
 #include "common/ui/files.h"
 #include "common/ui/login.h"
+#include "common/ui/page_sessions.h"
 
 namespace coppice::ui {
 namespace {
 
 constexpr char kDataMethod[] = "/coppice.StatusPage/Data";
 constexpr char kLoginMethod[] = "/coppice.StatusPage/Login";
+constexpr char kLogoutMethod[] = "/coppice.StatusPage/Logout";
 constexpr std::size_t kBodyBytesMax = 16U << 10;
 constexpr std::size_t kDataCallsMax = 64;
 // Each costs a password hash, and the client port's logins wait behind no more than these.
@@ -72,6 +74,7 @@ class PageTranscoder final : public rpc::Transcoder {
  public:
   std::string MethodOf(std::string_view path) override {
     if (path == "/ui/data") return kDataMethod;
+    if (path == "/ui/logout") return kLogoutMethod;
     return path == "/ui/login" ? kLoginMethod : "";
   }
   Status ReadBody(const std::string& /*method*/, std::string_view body, bool /*streams*/,
@@ -196,13 +199,21 @@ class PageServer::Impl {
               [this](const Question& question, Answer answer) {
                 ServeData(question, std::move(answer));
               }),
-        login_(loop, source_.loop, kLoginCallsMax, [this](const Question& question, Answer answer) {
-          ServeLogin(question, std::move(answer));
-        }) {}
+        login_(loop, source_.loop, kLoginCallsMax,
+               [this](const Question& question, Answer answer) {
+                 ServeLogin(question, std::move(answer));
+               }),
+        logout_(loop, source_.loop, kDataCallsMax,
+                [this](const Question& question, const Answer& answer) {
+                  sessions_.Close(question.token);
+                  answer(OkStatus(), std::make_shared<const std::string>("{}"));
+                }) {}
 
   rpc::Transcoder& transcoder() { return transcoder_; }
   std::vector<rpc::MethodSpec> methods() {
-    return {{kDataMethod, false, false, &data_}, {kLoginMethod, false, false, &login_}};
+    return {{kDataMethod, false, false, &data_},
+            {kLoginMethod, false, false, &login_},
+            {kLogoutMethod, false, false, &logout_}};
   }
 
  private:
@@ -211,7 +222,7 @@ class PageServer::Impl {
   }
 
   // The token is checked here and not by the leader, so that the page works without one.
-  Status Authorize(const Question& question, const api::Principal& principal) const {
+  Status Authorize(const Question& question, const api::Principal& principal) {
     if (source_.allow_anonymous) return OkStatus();
     if (source_.check_rules) COPPICE_RETURN_IF_ERROR(source_.check_rules());
     api::Authenticator& authenticator = *source_.node.authenticator();
@@ -222,7 +233,8 @@ class PageServer::Impl {
                         "authentication is enabled: log in, or start this node with "
                         "--ui-allow-anonymous");
     }
-    std::optional<mvcc::Error> error = authenticator.CheckPageSession(principal.token);
+    std::optional<mvcc::Error> error =
+        authenticator.CheckPageSession(sessions_.Use(principal.token));
     if (!error) error = authenticator.AccessOf(authenticator.rules(), principal).CheckUser();
     if (*error == mvcc::Error::kNone) return OkStatus();
     const Status refusal =
@@ -260,18 +272,18 @@ class PageServer::Impl {
   }
 
   // Returns what a caller that may see the page lacks to see keys, users and addresses; or nothing.
-  std::string_view WhyNamesAreHidden(const api::Principal& principal) const {
+  std::string_view WhyNamesAreHidden(const api::Principal& principal) {
     api::Authenticator& authenticator = *source_.node.authenticator();
     if (source_.check_rules && !source_.check_rules().ok()) return "root";
     if (!auth::IsEnabled(authenticator.rules())) return source_.show_names ? "" : "flag";
     if (source_.allow_anonymous) return "root";
     std::optional<mvcc::Error> error =
-        authenticator.CheckPageSession(principal.token, api::Clearance::kRoot);
+        authenticator.CheckPageSession(sessions_.Use(principal.token), api::Clearance::kRoot);
     if (!error) error = authenticator.AccessOf(authenticator.rules(), principal).CheckRoot();
     return *error == mvcc::Error::kNone ? "" : "root";
   }
 
-  void ServeLogin(const Question& question, Answer answer) const {
+  void ServeLogin(const Question& question, Answer answer) {
     if (source_.allow_anonymous) {
       return answer(
           MakeStatus(StatusCode::kPermissionDenied,
@@ -281,9 +293,11 @@ class PageServer::Impl {
     if (const Status status = CheckListener(question); !status.ok()) return answer(status, nullptr);
     if (!question.credentials.ok()) return answer(question.credentials.status(), nullptr);
     LogIn(source_.loop, source_.node, *question.credentials, question.origin,
-          [answer = std::move(answer)](const StatusOr<std::string>& session) {
+          [this, alive = std::weak_ptr(alive_), user = question.credentials->name,
+           answer = std::move(answer)](const StatusOr<std::string>& session) {
+            if (alive.expired()) return;
             if (!session.ok()) return answer(session.status(), nullptr);
-            const nlohmann::json body = {{"token", *session}};
+            const nlohmann::json body = {{"token", sessions_.Open(user, *session)}};
             answer(OkStatus(), std::make_shared<const std::string>(body.dump()));
           });
   }
@@ -292,6 +306,9 @@ class PageServer::Impl {
   PageTranscoder transcoder_;
   RemoteMethod data_;
   RemoteMethod login_;
+  RemoteMethod logout_;
+  PageSessions sessions_;  // belongs to source_.loop
+  const std::shared_ptr<bool> alive_ = std::make_shared<bool>();
 };
 
 PageServer::PageServer(io::Loop& loop, Source source)

@@ -16,7 +16,8 @@ namespace coppice::ui {
 //
 //   GET /ui, /ui/FILE   the page, which holds no data
 //   POST /ui/data       the Gatherer's report; needs a session or token while authentication is on
-//   POST /ui/login      {"name", "password"} to {"token"}, a session that opens only the page
+//   POST /ui/login      {"name", "password"} to {"token"}, which opens only this process's page
+//   POST /ui/logout     ends the session of that token
 //
 // The report names keys, users and client addresses only to root. While authentication is off, it
 // does so only with `show_names`.

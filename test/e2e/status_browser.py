@@ -4,8 +4,10 @@
 import contextlib
 import json
 import os
+import signal
 import subprocess
 import sys
+import urllib.error
 import urllib.request
 
 import harness
@@ -34,9 +36,17 @@ def rows(page):
     return {row["Name"]: row for row in page.evaluate(ROWS)}
 
 
-def page_data(node):
-    with urllib.request.urlopen(f"http://{node.metrics}/ui/data", data=b"", timeout=10) as reply:
+def page_data(node, token=""):
+    request = urllib.request.Request(f"http://{node.metrics}/ui/data", b"", {"Authorization": token})
+    with urllib.request.urlopen(request, timeout=10) as reply:
         return json.load(reply)
+
+
+def is_refused(node, token):
+    try:
+        return not page_data(node, token)
+    except urllib.error.HTTPError as error:
+        return error.code == 401
 
 
 def share(page, name):
@@ -135,6 +145,45 @@ def a_crash_is_told_from_a_stop(page, cluster):
     assert_clean(page, cluster.node("p1").metrics)
 
 
+def a_hung_voter_is_not_live_and_its_outage_stays(page, cluster):
+    """The voter that has run longest hangs, and so misses its own outage."""
+    voters = [node for node in page_data(cluster.node("v1"))["nodes"] if node["role"] == "voter"]
+    name = min(voters, key=lambda node: node["figures"]["started_us"])["name"]
+    other = cluster.node("v2" if name == "v1" else "v1")
+    page.open(f"http://{cluster.node(name).metrics}/ui")
+    eventually(lambda: "Live" in page.texts("#connection .status"))
+    page.evaluate("AbortSignal.timeout = () => undefined")  # the page must not wait for its request to fail
+    cluster.signal(name, signal.SIGSTOP)
+    try:
+        eventually(lambda: "Disconnected" in page.texts("#connection .status"))
+        eventually(lambda: any((event["kind"], event["name"]) == (8, name) for node in page_data(other)["nodes"]
+                               for event in node.get("figures", {}).get("events", [])))
+    finally:
+        cluster.signal(name, signal.SIGCONT)
+    cluster.wait_ready([name])
+    eventually(lambda: "Live" in page.texts("#connection .status")
+               and f"since {name} started" in page.texts("#events")[0]
+               and all(f"{name}, a voter, became {what}" in page.texts("#events")[0]
+                       for what in ("unreachable", "reachable again")))
+
+
+def a_phone_keeps_the_names_in_view(page):
+    with status_mock.serve(lambda: status_mock.made_up_report(5)) as url:
+        page.resize(375, 700)
+        try:
+            page.open(url)
+            eventually(lambda: rows(page))
+            assert page.evaluate("""(() => {
+              const box = document.getElementById('nodes'), name = box.querySelector('td');
+              box.scrollIntoView();
+              box.scrollLeft = box.scrollWidth;
+              const {x, y, width, height} = name.getBoundingClientRect();
+              return box.scrollLeft > 0 && document.elementFromPoint(x + width / 2, y + height / 2) === name;
+            })()""")
+        finally:
+            page.resize(1360, 900)
+
+
 def an_outage_is_explained(page, cluster):
     page.open(f"http://{cluster.node('v3').metrics}/ui")
     eventually(lambda: rows(page))
@@ -162,8 +211,11 @@ def a_login_shows_the_data(page):
             page.click("#login button")
             eventually(outcome)
         assert "root role" in page.texts("#top")[0]
+        copied = page.evaluate("sessionStorage.getItem('token')")
+        assert not is_refused(cluster.node("v1"), copied)
         page.click("#logout")
         assert page.texts("#login") and not page.texts("#nodes td")
+        eventually(lambda: is_refused(cluster.node("v1"), copied))
 
         write_oddly = add_odd_user(cluster)
         page.type("[name=user]", "root")
@@ -297,11 +349,11 @@ def main():
         for case in (computations_are_right, a_hundred_learners_stay_usable, read_leases_show_while_prefixes_are_marked,
                      etcd_is_the_root_while_attached, trouble_is_ranked_and_the_top_lists_sort,
                      the_busiest_write_stage_is_shown, a_healthy_leader_does_not_look_unreachable,
-                     a_login_shows_the_data):
+                     a_phone_keeps_the_names_in_view, a_login_shows_the_data):
             results.case(case.__name__, case, page)
         with harness.coppice(3, 0, 1) as cluster:
             for case in (a_new_learner_appears_and_takes_load, a_hostile_name_stays_text, a_crash_is_told_from_a_stop,
-                         an_outage_is_explained):
+                         a_hung_voter_is_not_live_and_its_outage_stays, an_outage_is_explained):
                 results.case(case.__name__, case, page, cluster)
     return results.close()
 

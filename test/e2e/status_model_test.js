@@ -98,6 +98,22 @@ async () => {
   expect('it got that of an earlier process', lostDespite([stopped, joined, left]), 1);
   expect('it is cut off', lostDespite([stopped], {leader: null}), 1);
 
+  // Each event is a kind, a node and an age in seconds. The voters' clocks differ, and v has run longest.
+  const [elected, unreachable, reachable] = [1, 8, 9];
+  const history = (id, started, events) => {
+    const voter = node(id, 'voter', 1000 * started, {started});
+    voter.figures.events = events.map(([kind, name, age]) =>
+      ({kind, at_us: voter.figures.clock_us - age * 1e6, number: 0, id: name, name, role: 'learner'}));
+    return voter;
+  };
+  const outage = [[unreachable, 'v', 300], [elected, 'w', 299], [left, 'l', 250], [joined, 'l', 200], [reachable, 'v', 100]];
+  const merged = update(history('v', 1, [[unreachable, 'w', 298], [elected, 'w', 99]]),
+      history('w', 2, [[joined, 'old', 900], ...outage]), history('x', 3, outage)).events.list;
+  expect('what a voter missed stays, once', merged.map(({kind, id, ageUs}) => [kind, id, ageUs / 1e6]).reverse(),
+      [...outage.slice(0, 2), [unreachable, 'w', 298], ...outage.slice(2)]);
+  expect('a lone sighting names its voter', merged.map(({text}) => text).filter((text) => text.includes('only')),
+      ['w, a voter, became unreachable (seen only by v)']);
+
   const at = (timeMs, seconds) => model.update(report([node('a', 'learner', seconds)]), timeMs);
   at(9000, 6);
   expect('the clock is set back', at(5000, 7).history.filter((point) => point.timeMs > 5000), []);

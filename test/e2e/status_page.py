@@ -267,7 +267,7 @@ def only_root_sees_names(cluster):
     write_oddly, voter, witness = add_odd_user(cluster), cluster.node("v1"), cluster.node("l1")
     coppicectl(cluster.endpoints("voter"), "--user=root:secret", "user", "add", "other:secret")
     other, root, command = {"name": "other", "password": "secret"}, token_of(voter, ROOT), cluster.command
-    session = log_in(voter, ROOT)[1]["token"]
+    session = log_in(witness, ROOT)[1]["token"]
 
     def load():
         write_oddly()
@@ -277,7 +277,7 @@ def only_root_sees_names(cluster):
         return {PREFIX, SOURCE, ODD_USER_SHOWN, ODD_PREFIX_SHOWN} <= top_names(node, token)
 
     for node in map(cluster.node, ("v1", "p1")):
-        for token in (session, root):
+        for token in (log_in(node, ROOT)[1]["token"], root):
             eventually(lambda: load() or shown(node, token), every_s=0.2)
         for token in (log_in(node, other)[1]["token"], token_of(node, other)):
             assert_hidden("root", node, token, load, shown)
@@ -294,11 +294,27 @@ def a_session_opens_only_the_page(cluster):
     for node in cluster.nodes():
         session = log_in(node, ROOT)[1]["token"]
         for other in cluster.nodes():
-            eventually(lambda: data(other, session)[0] == 200)
+            assert data(other, session)[0] == (200 if other == node else 401)
             for path in ("/v3/kv/range", "/v3/kv/put"):
                 status, body, _ = request(other.client, "POST", path, '{"key": "aw=="}', {"Authorization": session})
                 assert status == 401 and b"invalid auth token" in body, (node.name, other.name, status, body)
         assert data(node, token_of(node, ROOT))[0] == 200
+
+
+def a_logout_ends_the_session_without_a_quorum(cluster):
+    sessions = {node.name: [log_in(node, ROOT)[1]["token"] for _ in range(2)] for node in cluster.nodes()}
+    cluster.signal("v1", signal.SIGSTOP)
+    try:
+        for node in map(cluster.node, ("l1", "p1")):
+            ended, kept = sessions[node.name]
+            assert data(node, ended)[0] == 200
+            for token in (ended, ended, "", "made.up"):
+                assert request(node.metrics, "POST", "/ui/logout", headers={"Authorization": token})[0] == 200
+            assert (data(node, ended)[0], data(node, kept)[0]) == (401, 200)
+    finally:
+        cluster.signal("v1", signal.SIGCONT)
+    cluster.wait_ready(list(sessions))
+    assert all(data(cluster.node("v1"), sessions[name][0])[0] == 401 for name in ("l1", "p1"))
 
 
 def wrong_passwords_lock_nobody_out(cluster):
@@ -375,6 +391,7 @@ def main():
             results.case(case.__name__, case, cluster)
     with harness.coppice(1, 1, 1, auth_flags("--ui-show-names")) as cluster:
         for case in (the_flag_shows_names, data_needs_a_login, a_session_opens_only_the_page,
+                     a_logout_ends_the_session_without_a_quorum,
                      wrong_passwords_lock_nobody_out, the_flag_opens_the_data, logins_need_what_the_client_port_needs,
                      only_root_sees_names):
             results.case(case.__name__, case, cluster)

@@ -28,7 +28,7 @@ export function eventsView(events) {
       h('span', {class: 'muted number'}, `${duration(Math.max(Math.round(ageUs / 1e6), 1) * 1e6)} ago`),
       h('span', {class: `status ${level}`}, text));
   return [
-    title('Recent events', h('span', {class: 'muted'}, `seen by ${names([events.witness])} since it started`)),
+    title('Recent events', h('span', {class: 'muted'}, `since ${names([events.witness])} started`)),
     events.list.length > 0 ? h('ul', {tabindex: 0}, events.list.map(row)) : note('None.'),
   ];
 }

@@ -11,6 +11,8 @@ import {topologyView} from './topology.js';
 
 const POLL_MS = 1000;
 const TIMEOUT_MS = 8000;
+const OVERDUE_MS = 2000;  // a poll goes on after this, but the data no longer counts as live
+const NO_ANSWER = 'The node that serves this page does not answer. Other nodes have the same page.';
 const NEW_TOKEN_MS = 3000;  // for so long, a node that lags may not know a token yet
 
 const $ = (id) => document.getElementById(id);
@@ -99,8 +101,7 @@ async function post(path, body) {
     const response = await fetch(path, {method: 'POST', headers, body, signal: AbortSignal.timeout(TIMEOUT_MS)});
     return {status: response.status, body: await response.json()};
   } catch {
-    const message = 'The node that serves this page does not answer. Other nodes have the same page.';
-    return {status: 0, body: {message}};
+    return {status: 0, body: {message: NO_ANSWER}};
   }
 }
 
@@ -117,7 +118,9 @@ function askForLogin() {
 
 async function poll() {
   const token = state.token;
+  const overdue = setTimeout(() => change({failure: NO_ANSWER}), OVERDUE_MS);
   const {status, body} = await post('ui/data');
+  clearTimeout(overdue);
   if (token !== state.token) return;  // the user has logged in or out meanwhile
   if (status === 200) {
     change({view: model.update(body, Date.now()), failure: null, needsLogin: false});
@@ -139,6 +142,14 @@ async function logIn(event) {
   change({needsLogin: false, loggedInAt: performance.now()});
 }
 
+async function logOut() {
+  const ended = post('ui/logout');
+  askForLogin();
+  if ((await ended).status === 200) return;
+  render($('login-error'), 'The node did not confirm the logout. This browser has forgotten the session, ' +
+      'but a copy of it may work until it expires or the password changes.');
+}
+
 async function pollForever() {
   const begun = performance.now();
   try {
@@ -149,7 +160,7 @@ async function pollForever() {
 }
 
 $('login').addEventListener('submit', logIn);
-$('logout').addEventListener('click', askForLogin);
+$('logout').addEventListener('click', logOut);
 $('filter').addEventListener('input', drawTable);
 window.addEventListener('resize', draw);
 pollForever();

@@ -1,9 +1,13 @@
 // The model's part for whoever is on call: space and recent events.
 
-import {shorten} from './format.js';
+import {names, shorten} from './format.js';
 
 const LEFT = 6;
 const STOPPED = 7;
+const UNREACHABLE = 8;
+const REACHABLE = 9;
+const EVENTS_MAX = 64;
+const SKEW_US = 10e6;  // between two voters' sightings of one event
 const ALARM_NAMES = {2: 'NOSPACE', 4: 'CORRUPT', 256: 'DIVERGED'};
 // By ClusterEvent::Kind: the level and the text.
 const EVENTS = {
@@ -15,9 +19,11 @@ const EVENTS = {
   [LEFT]: ({name, role}) => role === 'voter' ? ['quiet', `${name}, a voter, was removed`] :
     ['warning', `${name}, a ${role}, left without a clean stop`],
   [STOPPED]: ({name, role}) => ['quiet', `${name}, a ${role}, was stopped`],
-  8: ({name}) => ['error', `${name}, a voter, became unreachable`],
-  9: ({name}) => ['ok', `${name}, a voter, became reachable again`],
+  [UNREACHABLE]: ({name}) => ['error', `${name}, a voter, became unreachable`],
+  [REACHABLE]: ({name}) => ['ok', `${name}, a voter, became reachable again`],
 };
+
+const isOutage = ({kind}) => kind === UNREACHABLE || kind === REACHABLE;
 
 // The node that is closest to a limit, or null if none reports one.
 function fullest(nodes, usedField, limitField) {
@@ -34,22 +40,65 @@ export function spaceOf(nodes) {
   };
 }
 
-// The events of the voter that has run longest, newest first. One that is cut off from the leader
-// misses events, so it comes last. Null if no voter reports events.
+// A voter's events, oldest first. Each voter has its own clock, so only ages can be compared.
+const sightingsOf = (voter) => voter.figures.events.filter((event) => event.kind in EVENTS)
+    .map((event) => ({...event, ageUs: Math.max(voter.figures.clock_us - event.at_us, 0), seenBy: [voter]}));
+
+// The periods in which `voter` could not reach `witness`, each with what it saw meanwhile.
+function gapsOf(witness, voter) {
+  const gaps = [];
+  let open = null;
+  for (const event of sightingsOf(voter)) {
+    if (event.id === witness.id && event.kind === UNREACHABLE) {
+      open = {fromUs: event.ageUs, toUs: 0, events: []};
+      gaps.push(open);
+    } else if (open && event.id === witness.id && event.kind === REACHABLE) {
+      open.toUs = event.ageUs;
+      open = null;
+    } else if (!isOutage(event)) {
+      open?.events.push(event);
+    }
+  }
+  return gaps;
+}
+
+// Makes one event of those that several voters saw. A voter that was away sees a change only when it
+// returns. The result is newest first.
+function merge(sightings, gaps) {
+  const sameGap = (first, later) => !isOutage(first) &&
+      gaps.some(({fromUs, toUs}) => first.ageUs <= fromUs + SKEW_US && later.ageUs >= toUs - SKEW_US);
+  const merged = [];
+  for (const event of sightings.sort((a, b) => b.ageUs - a.ageUs)) {
+    const twin = merged.findLast((first) => ['kind', 'id', 'number'].every((key) => first[key] === event[key]) &&
+        !first.seenBy.includes(event.seenBy[0]) && (first.ageUs - event.ageUs < SKEW_US || sameGap(first, event)));
+    if (twin) twin.seenBy.push(...event.seenBy);
+    else merged.push(event);
+  }
+  return merged.reverse().slice(0, EVENTS_MAX);
+}
+
+// The events of the witness, which is the voter that has run longest and is not cut off from the
+// leader. The other voters add outages, and what happened while the witness was away. Their other
+// events are left out, because a voter that starts sees old changes as new. Null if no voter reports
+// events.
 export function eventsOf(nodes) {
   const cutOff = (node) => Number(!node.state.leader);
   const voters = nodes.filter((node) => node.role === 'voter' && node.figures?.events)
       .sort((a, b) => cutOff(a) - cutOff(b) || a.figures.started_us - b.figures.started_us);
-  const [witness] = voters;
+  const [witness, ...others] = voters;
   if (!witness) return null;
   // Another voter may have got a stop notice that the witness missed.
   const lastOf = (voter, id) => voter.figures.events.findLast((event) => event.id === id);
-  const wasStopped = (event) => event.kind === LEFT && event === lastOf(witness, event.id) &&
+  const wasStopped = (event, i, all) => event.kind === LEFT && i === all.findLastIndex(({id}) => id === event.id) &&
       voters.some((voter) => !cutOff(voter) && lastOf(voter, event.id)?.kind === STOPPED);
-  const list = witness.figures.events.filter((event) => event.kind in EVENTS).reverse().map((seen) => {
-    const event = wasStopped(seen) ? {...seen, kind: STOPPED} : seen;
+  const own = sightingsOf(witness).map((event, i, all) => wasStopped(event, i, all) ? {...event, kind: STOPPED} : event);
+  const gaps = others.flatMap((voter) => gapsOf(witness, voter));
+  const outages = others.flatMap(sightingsOf).filter(isOutage);
+  const list = merge([...own, ...outages, ...gaps.flatMap((gap) => gap.events)], gaps).map((event) => {
     const [level, text] = EVENTS[event.kind]({...event, name: shorten(event.name || event.id || '', 40)});
-    return {...event, level, text, ageUs: Math.max(witness.figures.clock_us - event.at_us, 0)};
+    // A voter that is cut off takes all the others for unreachable.
+    const lone = isOutage(event) && event.seenBy.length === 1 && voters.length > 2;
+    return {...event, level, text: lone ? `${text} (seen only by ${names(event.seenBy)})` : text};
   });
   return {witness, list};
 }
