@@ -104,6 +104,7 @@ rpc::HttpHandler ProxyLoop::Http(bool client_port) {
     }
     return condition;
   };
+  sources.certificate = [this] { return settings_.certificates->WhyNoClientConnects(); };
   sources.metrics = settings_.node.metrics;
   return api::MakeHttpHandler(std::move(sources));
 }
@@ -151,6 +152,7 @@ Proxy::Proxy(const ProxyOptions& options, process::Host& host, links::Affiliatio
   hello.role = NodeRole::kProxy;
   settings.transport = process::PeerTransport(options_.flags, hello);
   settings.transport.hello.features |= io::kFeatureLineage;
+  settings.certificates = &certificates_;
   settings.node.pool.upstreams = options_.upstreams;
   settings.node.pool.self = NodeId(id_);
   settings.node.pool.zone = options_.flags.zone;

@@ -35,6 +35,7 @@ class ProxyLoop {
  public:
   struct Settings {
     process::Host* host = nullptr;
+    const tls::Monitor* certificates = nullptr;
     io::TransportOptions transport;
     ProxyNode::Options node;  // each loop adds its own seed and JWT worker
     Watches::Options watches;
@@ -114,6 +115,7 @@ class Proxy {
   process::Runtime& runtime() { return runtime_; }
   ProxyLoop& loop(int index) { return *loops_[static_cast<std::size_t>(index)]; }
   const metrics::Registry& metrics() const { return metrics_; }
+  const tls::Monitor& certificates() const { return certificates_; }
   const links::OwnLineage& lineage() const { return *lineage_; }
 
  private:
@@ -130,6 +132,7 @@ class Proxy {
   const std::int64_t boot_;
   process::Runtime runtime_;
   metrics::Registry metrics_;
+  const tls::Monitor certificates_ = process::MonitorCertificates(options_.flags, metrics_);
   const process::Tracing tracing_;
   const std::shared_ptr<links::OwnLineage> lineage_;
   const links::Affiliation inherited_;

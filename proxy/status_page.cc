@@ -97,6 +97,7 @@ void StatusPage::ReadLoop(int index, ui::Figures& own) const {
     state.ready = loop.ready();
     state.draining = loop.draining();
     state.alarms = loop.pool().alarms();
+    proxy_.certificates().Describe(own.invalid_certificates, own.due_certificates);
   }
   const auto& latency = loop.edge_metrics().latency().histograms();
   for (std::size_t kind = 0; kind < latency.size(); ++kind) own.AddLatency(kind, latency[kind]);

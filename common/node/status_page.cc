@@ -149,6 +149,7 @@ void StatusPage::ReadLoop(int index, ui::Sample& sample, bool with_proxies) {
     replica::DecodeNodeState(io.StateBytes(), own.state.emplace());
     own.unapplied_entries = commit - std::min(commit, own.state->applied);
     own.parent = facts.parent;
+    tier_.certificates().Describe(own.invalid_certificates, own.due_certificates);
     if (kept_) own.SetKeptStores(kept_());
     if (archive_) {
       const ui::ArchiveFigures archive = archive_();

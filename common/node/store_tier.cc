@@ -189,6 +189,7 @@ rpc::HttpHandler StoreTier::Http(bool client_port) {
                                                     .obstacle = why_unready_ ? why_unready_() : "",
                                                     .starting = starting});
   };
+  sources.certificate = [this] { return certificates_.WhyNoClientConnects(); };
   sources.metrics = &metrics_;
   return api::MakeHttpHandler(std::move(sources));
 }

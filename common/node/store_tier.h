@@ -76,6 +76,7 @@ class StoreTier {
   IoServices& io(int index) { return *ios_[static_cast<std::size_t>(index)]; }
   int io_count() const { return static_cast<int>(ios_.size()); }
   metrics::Registry& metrics() { return metrics_; }
+  tls::Monitor& certificates() { return certificates_; }
   StatusPage& status_page() { return *status_page_; }
   NodeTracing* tracing() { return node_tracing_.get(); }  // null while tracing is off
 
@@ -96,6 +97,7 @@ class StoreTier {
   std::unique_ptr<mvcc::Store> store_;
   Options options_;
   metrics::Registry metrics_;
+  tls::Monitor certificates_ = process::MonitorCertificates(options_.flags, metrics_);
   api::HighWaterMarks marks_;
   const process::Tracing tracing_;
   const std::unique_ptr<NodeTracing> node_tracing_;

@@ -137,6 +137,16 @@ api::Frontend::Options FrontendOptions(const CommonFlags& flags, Runtime& runtim
   return options;
 }
 
+tls::Monitor MonitorCertificates(const CommonFlags& flags, metrics::Registry& metrics) {
+  const bool all_tls = std::ranges::all_of(
+      ClientBindings(flags), [](const Binding& each) { return each.url.tls && !each.plain_too; });
+  tls::Monitor monitor(all_tls ? flags.tls.client_filter : nullptr, metrics);
+  monitor.Watch(flags.tls.client_filter, {"--cert-file", "", "--trusted-ca-file"});
+  monitor.Watch(flags.tls.peer_filter,
+                {"--peer-cert-file", "--peer-client-cert-file", "--peer-trusted-ca-file"});
+  return monitor;
+}
+
 Status ClientListeners::ListenForClients(const std::vector<rpc::Server*>& servers, bool has_store,
                                          metrics::Registry& metrics, std::size_t fill) {
   limits_reloader_.Start(metrics);

@@ -12,6 +12,7 @@
 #include "common/process/flags/limits_file.h"
 #include "common/process/runtime.h"
 #include "common/rpc/server.h"
+#include "common/tls/monitor.h"
 
 // Turns the URLs of the --listen-* flags into sockets, in the same way on every tier.
 namespace coppice::process {
@@ -34,6 +35,9 @@ rpc::Acceptor::Options AcceptorOptions(const Binding& binding, const ListenFlags
 
 // Returns what the flags say about every loop's frontend.
 api::Frontend::Options FrontendOptions(const CommonFlags& flags, Runtime& runtime);
+
+// Returns a monitor that watches the client and peer certificates.
+tls::Monitor MonitorCertificates(const CommonFlags& flags, metrics::Registry& metrics);
 
 // ClientListeners owns a server's client and metrics ports, and drains the clients at shutdown.
 // An error names the address that could not be bound. Thread: main's, then the core loop's.

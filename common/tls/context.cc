@@ -5,8 +5,8 @@
 
 #include <algorithm>
 #include <string_view>
+#include <utility>
 
-#include "common/base/log.h"
 #include "common/tls/cipher_suites.h"
 #include "common/tls/pem_files.h"
 
@@ -41,14 +41,6 @@ int ChooseProtocol(SSL* /*connection*/, const unsigned char** out, unsigned char
   }
   *out = chosen;
   return SSL_TLSEXT_ERR_OK;
-}
-
-void SayIfExpired(SSL_CTX& context, const std::string& file) {
-  const X509* const certificate = SSL_CTX_get0_certificate(&context);
-  if (certificate == nullptr) return;
-  if (X509_cmp_current_time(X509_get0_notAfter(certificate)) < 0) {
-    COPPICE_LOG(kWarn, "tls: the certificate in {} has expired: peers will refuse it", file);
-  }
 }
 
 // Clients with several certificates choose one by these names. A list that would exceed Java's
@@ -103,9 +95,8 @@ Status Context::Make() {
     COPPICE_ASSIGN_OR_RETURN(server_, MakeSide(true, made));
   }
   COPPICE_ASSIGN_OR_RETURN(client_, MakeSide(false, made));
-  // Last, so that a reload that keeps failing does not repeat the warning.
-  if (server_ != nullptr) SayIfExpired(*server_, options_.cert_file);
-  if (!options_.client_cert_file.empty()) SayIfExpired(*client_, options_.client_cert_file);
+  dates_ = DateFiles(std::exchange(loaded_, {}));
+  ERR_clear_error();
   return OkStatus();
 }
 
@@ -165,12 +156,12 @@ Status Context::Choose(SSL_CTX& context) const {
 }
 
 // Our certificate.
-Status Context::Show(SSL_CTX& context, bool server) const {
+Status Context::Show(SSL_CTX& context, bool server) {
   const bool other = !server && !options_.client_cert_file.empty();
   const std::string& certificate = other ? options_.client_cert_file : options_.cert_file;
   const std::string& key = other ? options_.client_key_file : options_.key_file;
   if (certificate.empty()) return OkStatus();
-  COPPICE_ASSIGN_OR_RETURN(const auto chain, ReadCertificates(certificate));
+  COPPICE_ASSIGN_OR_RETURN(auto chain, ReadCertificates(certificate));
   COPPICE_ASSIGN_OR_RETURN(const KeyPtr private_key, ReadPrivateKey(key));
   // SSL_CTX_use_PrivateKey only compares a key with a certificate of the same algorithm.
   if (X509_check_private_key(chain.front().get(), private_key.get()) != 1) {
@@ -183,6 +174,8 @@ Status Context::Show(SSL_CTX& context, bool server) const {
     good = SSL_CTX_add1_chain_cert(&context, chain[i].get()) == 1;
   }
   if (!good) return Bad(certificate + ": cannot use the certificate: " + LastError());
+  Keep(
+      {other ? FileUse::kClientCertificate : FileUse::kCertificate, certificate, std::move(chain)});
   return OkStatus();
 }
 
@@ -192,13 +185,14 @@ Status Context::Trust(SSL_CTX& context, bool server) {
   if (authority.empty()) {
     SSL_CTX_set_default_verify_paths(&context);
   } else {
-    COPPICE_ASSIGN_OR_RETURN(const auto trusted, ReadCertificates(authority));
+    COPPICE_ASSIGN_OR_RETURN(auto trusted, ReadCertificates(authority));
     for (const CertificatePtr& each : trusted) {
       if (X509_STORE_add_cert(SSL_CTX_get_cert_store(&context), each.get()) != 1) {
         return Bad(authority + ": cannot use the CA certificate: " + LastError());
       }
     }
     if (server) SendCaNames(context, trusted);
+    Keep({FileUse::kAuthorities, authority, std::move(trusted)});
   }
   // As in Go, every trusted certificate is a trust anchor, whether or not it is self-signed.
   X509_VERIFY_PARAM_set_flags(SSL_CTX_get0_param(&context), X509_V_FLAG_PARTIAL_CHAIN);
@@ -206,6 +200,12 @@ Status Context::Trust(SSL_CTX& context, bool server) {
   if (!(server ? options_.clients_need_certificate : options_.check_servers)) return OkStatus();
   SSL_CTX_set_verify(&context, SSL_VERIFY_PEER | SSL_VERIFY_FAIL_IF_NO_PEER_CERT, Check);
   return OkStatus();
+}
+
+// Both sides may read the same file.
+void Context::Keep(LoadedFile file) {
+  if (std::ranges::count(loaded_, file.use, &LoadedFile::use) > 0) return;
+  loaded_.push_back(std::move(file));
 }
 
 // Called for each certificate of a chain, the peer's own last.

@@ -7,6 +7,7 @@
 #include "common/base/status.h"
 #include "common/tls/certificate.h"
 #include "common/tls/credentials.h"
+#include "common/tls/validity.h"
 
 namespace coppice::tls {
 
@@ -19,14 +20,16 @@ class Context {
   SSL_CTX& server() const { return *server_; }  // only where there is something to show
   SSL_CTX& client() const { return *client_; }
   bool reports_peer_name() const { return options_.reports_peer_name; }
+  const std::vector<DatedFile>& dates() const { return dates_; }
 
  private:
   explicit Context(const Options& options);
   Status Make();
   StatusOr<ContextPtr> MakeSide(bool server, const Pair* self_signed);
   Status Choose(SSL_CTX& context) const;
-  Status Show(SSL_CTX& context, bool server) const;
+  Status Show(SSL_CTX& context, bool server);
   Status Trust(SSL_CTX& context, bool server);
+  void Keep(LoadedFile file);
   static int Check(int good, X509_STORE_CTX* store);
   bool IsRevokedAboveAnchor(X509_STORE_CTX& store) const;
   int Refuse(X509& certificate, bool client) const;
@@ -34,6 +37,8 @@ class Context {
   const Options options_;
   const std::string protocols_;  // as ALPN has them
   std::vector<RevokedPtr> revoked_;
+  std::vector<LoadedFile> loaded_;  // during Make
+  std::vector<DatedFile> dates_;
   ContextPtr server_;
   ContextPtr client_;
 };

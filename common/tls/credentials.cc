@@ -4,6 +4,8 @@
 
 #include <algorithm>
 #include <chrono>
+#include <ctime>
+#include <map>
 #include <mutex>
 #include <tuple>
 #include <utility>
@@ -12,6 +14,7 @@
 #include "common/tls/context.h"
 #include "common/tls/filter.h"
 #include "common/tls/reload_retry.h"
+#include "common/tls/validity.h"
 
 namespace coppice::tls {
 namespace {
@@ -44,10 +47,33 @@ class Credentials {
   std::shared_ptr<const Context> Current() {
     const std::lock_guard<std::mutex> lock(mutex_);
     Look();
+    // Not when the files are first read, which is before the log is set up.
+    for (const Finding& file : Findings()) {
+      if (std::exchange(logged_[file.use], file.text) == file.text || file.text.empty()) continue;
+      COPPICE_LOG(kWarn, "tls: {}", file.text);
+    }
     return context_;
   }
 
+  std::vector<Finding> Check() {
+    const std::lock_guard<std::mutex> lock(mutex_);
+    Look();
+    return Findings();
+  }
+
  private:
+  std::vector<Finding> Findings() const {
+    std::vector<Finding> findings;
+    for (const DatedFile& file : context_->dates()) {
+      // This is the clock that OpenSSL verifies with.
+      Finding& finding = findings.emplace_back(Judge(file, std::time(nullptr)));
+      if (reload_failed_ && !finding.text.empty()) {
+        finding.text += "; the changed files could not be loaded, and the node's log says why";
+      }
+    }
+    return findings;
+  }
+
   std::vector<Stamp> Stamps() const {
     std::vector<Stamp> stamps;
     for (const std::string* path :
@@ -67,6 +93,7 @@ class Credentials {
     stamps_ = std::move(stamps);
     StatusOr<std::shared_ptr<const Context>> read = Context::Read(options_);
     const Time ended = SteadyNow();
+    reload_failed_ = !read.ok();
     if (read.ok()) {
       retry_.OnSuccess();
       context_ = *std::move(read);
@@ -82,16 +109,33 @@ class Credentials {
   std::shared_ptr<const Context> context_;
   std::vector<Stamp> stamps_;
   ReloadRetry retry_;
+  bool reload_failed_ = false;
+  std::map<FileUse, std::string> logged_;
+};
+
+// FilterMaker is what MakeFilters returns. Its type leads from there back to the credentials.
+struct FilterMaker {
+  std::unique_ptr<io::StreamFilter> operator()(const std::string& host) const {
+    return std::make_unique<Filter>(credentials->Current(), host);
+  }
+  std::shared_ptr<Credentials> credentials;
 };
 
 }  // namespace
 
 StatusOr<io::MakeStreamFilter> MakeFilters(const Options& options) {
   COPPICE_ASSIGN_OR_RETURN(auto context, Context::Read(options));
-  const auto credentials = std::make_shared<Credentials>(options, std::move(context));
-  return io::MakeStreamFilter([credentials](const std::string& host) {
-    return std::make_unique<Filter>(credentials->Current(), host);
-  });
+  return io::MakeStreamFilter(
+      FilterMaker{std::make_shared<Credentials>(options, std::move(context))});
+}
+
+std::vector<Finding> CheckValidity(const io::MakeStreamFilter& filters) {
+  const auto* const maker = filters.target<FilterMaker>();
+  return maker == nullptr ? std::vector<Finding>() : maker->credentials->Check();
+}
+
+void LogValidity(const io::MakeStreamFilter& filters) {
+  if (const auto* const maker = filters.target<FilterMaker>()) maker->credentials->Current();
 }
 
 }  // namespace coppice::tls

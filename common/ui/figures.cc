@@ -21,6 +21,10 @@ constexpr std::uint32_t kUnreadyField = 15;
 constexpr std::size_t kUnreadyBytesMax = 512;
 constexpr std::uint32_t kKeptPathField = 43;
 constexpr std::size_t kKeptPathBytesMax = 4096;
+constexpr std::uint32_t kInvalidCertificateField = 64;
+constexpr std::uint32_t kDueCertificateField = 65;
+constexpr std::size_t kCertificateTextsMax = 8;
+constexpr std::size_t kCertificateTextBytesMax = 1024;
 
 // Their field numbers count from 1.
 constexpr std::array kLoadMembers = {
@@ -98,6 +102,12 @@ std::string EncodeFigures(const Figures& figures) {
   if (figures.load) PutMessageField(out, kLoadField, EncodeLoad(*figures.load));
   PutBytesField(out, kUnreadyField, figures.unready);
   for (const std::string& path : figures.kept_paths) PutBytesField(out, kKeptPathField, path);
+  for (const std::string& text : figures.invalid_certificates) {
+    PutBytesField(out, kInvalidCertificateField, text);
+  }
+  for (const std::string& text : figures.due_certificates) {
+    PutBytesField(out, kDueCertificateField, text);
+  }
   for (const FigureField& field : kFigureFields) {
     PutIntField(out, field.number, figures.*field.member);
   }
@@ -122,6 +132,11 @@ bool DecodeBuckets(std::string_view packed, Figures::Buckets& out) {
   return reader.done();
 }
 
+void AddCertificateText(std::string_view text, std::vector<std::string>& out) {
+  if (text.empty() || out.size() == kCertificateTextsMax) return;
+  out.emplace_back(text.substr(0, kCertificateTextBytesMax));
+}
+
 bool DecodeFigures(std::string_view bytes, Figures& out) {
   const auto on_number = [&out](std::uint32_t number, std::uint64_t value) {
     if (number == kIdField) out.id = NodeId(value);
@@ -141,6 +156,8 @@ bool DecodeFigures(std::string_view bytes, Figures& out) {
     if (number == kKeptPathField && !value.empty() && out.kept_paths.size() < kKeptPathsMax) {
       out.kept_paths.emplace_back(value.substr(0, kKeptPathBytesMax));
     }
+    if (number == kInvalidCertificateField) AddCertificateText(value, out.invalid_certificates);
+    if (number == kDueCertificateField) AddCertificateText(value, out.due_certificates);
     if (number == kEventField) {
       return out.events.size() < kEventsMax && DecodeClusterEvent(value, out.events.emplace_back());
     }

@@ -101,6 +101,9 @@ struct Figures {
   std::optional<coppice::load::Usage> usage;  // of its own clients
   std::optional<NodeLoad> load;
   std::string unready;  // why /readyz fails, if it does
+  // A sentence for each certificate or CA file.
+  std::vector<std::string> invalid_certificates;
+  std::vector<std::string> due_certificates;
 
   void SetKeptStores(std::vector<std::string> paths);
   void AddLatency(std::size_t kind, const metrics::Histogram& histogram);

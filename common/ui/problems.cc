@@ -9,6 +9,7 @@
 #include <tuple>
 #include <utility>
 
+#include "absl/strings/str_replace.h"
 #include "common/api/http/http.h"
 #include "common/base/memory_plan.h"
 #include "common/base/printable.h"
@@ -22,6 +23,7 @@ constexpr Micros kLostFor = 3600 * kSecond;
 constexpr double kNearlyFullPercent = 90;
 constexpr double kEtcdNearlyFullPercent = 80;
 constexpr std::size_t kListedMax = 20;
+constexpr std::size_t kCertificatesListedMax = 5;
 // Values of mvcc::AttachMode. The cluster depends on etcd from the first to the second.
 constexpr std::uint64_t kAttachLoading = 1;
 constexpr std::uint64_t kAttachFencing = 3;
@@ -75,6 +77,8 @@ class ProblemFinder {
     FindAlarm(mvcc::AlarmType::kCorrupt, "Alarm CORRUPT",
               "A voter's data differs from the others'.");
     FindQuorum();
+    FindCertificates("error", "Certificate not valid", &Figures::invalid_certificates);
+    FindCertificates("warning", "Certificate due for renewal", &Figures::due_certificates);
     FindLost();
     FindStampsAhead();
     FindFull("Quota nearly full", &Figures::quota_used_bytes, &Figures::quota_bytes);
@@ -186,6 +190,30 @@ class ProblemFinder {
     if (down.empty()) return;
     Add({"error", Counted(down.size(), "voter") + " down", Listed(down) + ". " + text,
          SpareText(quorum.spare)});
+  }
+
+  // Nodes often share a certificate, and nearly always a CA.
+  void FindCertificates(std::string_view level, const char* title,
+                        std::vector<std::string> Figures::*texts) {
+    std::map<std::string, std::vector<std::string>> holders;
+    for (const NodeView& node : nodes_) {
+      if (node.figures == nullptr) continue;
+      for (const std::string& text : node.figures->*texts) holders[text].push_back(node.name);
+    }
+    std::vector<std::string> sentences;
+    for (const auto& [text, names] : holders) {
+      // The sender has escaped its text already.
+      const std::string shown =
+          absl::StrReplaceAll(Printable(text), {{R"(\\)", R"(\)"}, {R"(\")", R"(")"}});
+      sentences.push_back(fmt::format("At {}, {}.", Listed(names), shown));
+    }
+    if (sentences.empty()) return;
+    std::ranges::sort(sentences);
+    if (sentences.size() > kCertificatesListedMax) {
+      sentences.resize(kCertificatesListedMax);
+      sentences.push_back(fmt::format("And {} more.", holders.size() - kCertificatesListedMax));
+    }
+    Add({level, title, fmt::format("{}", fmt::join(sentences, " "))});
   }
 
   // The voter that has run longest has seen most, unless it is cut off from the leader.
@@ -308,6 +336,7 @@ NodeHealth HealthOf(const NodeView& node) {
     if (state.draining) return {"stopping", "warning"};
     if (!state.ready) return {"not ready", "warning"};
     if (state.staleness > kStaleAfter) return {"stale", "warning"};
+    if (!node.figures->invalid_certificates.empty()) return {"bad certificate", "error"};
   }
   return {"ready", "ok"};
 }

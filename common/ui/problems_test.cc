@@ -42,6 +42,19 @@ TEST_F(ProblemsTest, DescribeAnOutage) {
                                    "1 node unreachable: l1", "1 node not ready: v1"));
 }
 
+TEST_F(ProblemsTest, CertificatesAreListedOnceAndUpToALimit) {
+  for (const char* name : {"v1", "v2"}) Node(name).due_certificates = {"the \"ca\" expires\x1b"};
+  for (int i = 1; i <= 7; ++i) {
+    Node("l" + std::to_string(i)).invalid_certificates = {std::to_string(i) + " expired"};
+  }
+  EXPECT_THAT(Lines(),
+              ElementsAre("Certificate not valid: At l1, 1 expired. At l2, 2 expired. At "
+                          "l3, 3 expired. At l4, 4 expired. At l5, 5 expired. And 2 more.",
+                          R"(Certificate due for renewal: At v1, v2, the "ca" expires\x1b.)"));
+  EXPECT_EQ(HealthOf(views().front()).status, "ready");
+  EXPECT_EQ(HealthOf(views().back()).status, "bad certificate");
+}
+
 TEST_F(ProblemsTest, StampsThatAreAheadHaveARemedy) {
   Node("v2").stamps_ahead_us = 3600 * kSecond;
   EXPECT_THAT(Lines(), IsEmpty()) << "only the leader stamps";

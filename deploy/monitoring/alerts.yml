@@ -52,6 +52,24 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} cannot reload its limits file, and keeps the previous limits."
           description: Its log gives the cause. Repair the file before the node restarts, or it will not start.
+      # The node judges by its own clock. The second operand catches a clock that is behind.
+      - alert: CoppiceCertificateInvalid
+        expr: |
+          coppice_certificate_invalid == 1
+          or coppice_certificate_expiry_timestamp_seconds < time() unless coppice_certificate_renewal_due == 1
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "A certificate in {{ $labels.flag }} of {{ $labels.instance }} has expired or is not yet valid."
+          description: Check the node's clock, and replace the file. A restart is not needed, and closes connections that still work.
+      # In the last fifth of a certificate's lifetime, and at most 30 days before its end.
+      - alert: CoppiceCertificateRenewalDue
+        expr: coppice_certificate_renewal_due == 1
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "A certificate in {{ $labels.flag }} of {{ $labels.instance }} is due for renewal."
+          description: The node's log and `coppicectl cluster` name it. Renew it, or remove a CA that is no longer used.
 
   - name: coppice-voters
     rules:

@@ -35,6 +35,43 @@ tests:
               summary: a is not ready.
               description: Its /readyz?verbose gives the reason.
 
+  - name: a certificate that stays due, but not one that is renewed in time
+    interval: 1m
+    input_series:
+      - {series: 'coppice_certificate_renewal_due{job="coppice", instance="a", flag="--cert-file"}', values: '1x20'}
+      - {series: 'coppice_certificate_renewal_due{job="coppice", instance="b", flag="--cert-file"}', values: '0x5 1 1 0x20'}
+    alert_rule_test:
+      - {alertname: CoppiceCertificateRenewalDue, eval_time: 4m}
+      - alertname: CoppiceCertificateRenewalDue
+        eval_time: 7m
+        exp_alerts:
+          - exp_labels: {job: coppice, instance: a, flag: --cert-file, severity: warning}
+            exp_annotations:
+              summary: A certificate in --cert-file of a is due for renewal.
+              description: The node's log and `coppicectl cluster` name it. Renew it, or remove a CA that is no longer used.
+
+  - name: a certificate that is invalid by the node's clock or by ours, but not a spare CA
+    interval: 1m
+    input_series:
+      - {series: 'coppice_certificate_invalid{job="coppice", instance="a", flag="--cert-file"}', values: '1x20'}
+      - {series: 'coppice_certificate_expiry_timestamp_seconds{job="coppice", instance="b", flag="--cert-file"}', values: '60x20'}
+      - {series: 'coppice_certificate_renewal_due{job="coppice", instance="b", flag="--cert-file"}', values: '0x20'}
+      - {series: 'coppice_certificate_expiry_timestamp_seconds{job="coppice", instance="c", flag="--trusted-ca-file"}', values: '60x20'}
+      - {series: 'coppice_certificate_renewal_due{job="coppice", instance="c", flag="--trusted-ca-file"}', values: '1x20'}
+    alert_rule_test:
+      - {alertname: CoppiceCertificateInvalid, eval_time: 0m}
+      - alertname: CoppiceCertificateInvalid
+        eval_time: 5m
+        exp_alerts:
+          - exp_labels: {job: coppice, instance: a, flag: --cert-file, severity: critical}
+            exp_annotations:
+              summary: A certificate in --cert-file of a has expired or is not yet valid.
+              description: Check the node's clock, and replace the file. A restart is not needed, and closes connections that still work.
+          - exp_labels: {job: coppice, instance: b, flag: --cert-file, severity: critical}
+            exp_annotations:
+              summary: A certificate in --cert-file of b has expired or is not yet valid.
+              description: Check the node's clock, and replace the file. A restart is not needed, and closes connections that still work.
+
   - name: server errors, but not clients' mistakes or other gRPC services
     interval: 1m
     input_series:

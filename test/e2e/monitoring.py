@@ -143,8 +143,8 @@ def without_exceptions(expression):
 
 
 def every_alert_has_series():
-    # The backups' series come from kube-state-metrics and node_exporter.
-    of_servers = [rule for rule in rules() if not rule["name"].endswith("BackupTooOld")]
+    # The backups' series come from kube-state-metrics and node_exporter. Those of certificates need TLS.
+    of_servers = [rule for rule in rules() if not re.search("BackupTooOld|Certificate", rule["name"])]
     selectors = {selector for rule in of_servers for selector in SELECTOR.findall(rule["query"])}
     assert len(selectors) > len(rules()) > 0, selectors
     eventually_none(lambda: (f"no series {selector}" for selector in selectors if not query(selector)))

@@ -90,6 +90,7 @@ constexpr Check kReadyz[] = {
     kNotHung,
     {"linearizable_read", [](const HealthStatus& health) { return health.no_quorum; }},
     {"serving", [](const HealthStatus& health) { return health.not_serving; }},
+    {"certificate", [](const HealthStatus& health) { return health.certificate; }},
 };
 
 rpc::HttpResponse Run(std::span<const Check> checks, const HealthStatus& health,
@@ -137,7 +138,9 @@ rpc::HttpHandler MakeHttpHandler(HttpSources sources) {
       return Probe(kLivez, path.substr(kLive.size()), health(), query);
     }
     if (path.starts_with(kReady)) {
-      return Probe(kReadyz, path.substr(kReady.size()), health(), query);
+      HealthStatus status = health();
+      if (sources.certificate) status.certificate = sources.certificate();
+      return Probe(kReadyz, path.substr(kReady.size()), status, query);
     }
     if ((path == "/metrics" || path == "/proxy/metrics") && sources.metrics != nullptr) {
       return {.status = 200,

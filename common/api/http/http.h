@@ -33,6 +33,7 @@ struct HealthStatus {
   std::string memory = {};       // what this node lacks, if the data is too large for its limit
   bool stalled = false;          // it makes no progress, and `not_serving` says why
   bool joining = false;          // it has not had the cluster's data yet, so all reads would wait
+  std::string certificate = {};  // HttpSources::certificate
 };
 
 // Where the answers come from; called on the loop that serves the request.
@@ -40,6 +41,8 @@ struct HttpSources {
   std::function<HealthStatus()> health = {};   // null: all is well
   const metrics::Registry* metrics = nullptr;  // null: no /metrics
   bool client_port = false;
+  // Returns why no client can complete a TLS handshake, if so. Only /readyz asks. May be null.
+  std::function<std::string()> certificate = {};
 };
 
 // Answers plain HTTP on the client port and the metrics port as etcd does:

@@ -69,7 +69,7 @@ TEST(Http, ProbesAnswerOkOrTheChecks) {
   EXPECT_EQ(handler("/readyz", "").status, 503);
   EXPECT_EQ(handler("/readyz", "").body,
             "[+]data_corruption ok\n[+]serializable_read ok\n"
-            "[-]linearizable_read failed: no leader\n[+]serving ok\n");
+            "[-]linearizable_read failed: no leader\n[+]serving ok\n[+]certificate ok\n");
   EXPECT_EQ(handler("/readyz", "verbose&exclude=linearizable_read").status, 200);
   health.not_serving = "staleness is 9s";
   EXPECT_THAT(handler("/readyz", "exclude=linearizable_read").body,
