@@ -34,9 +34,9 @@ TRAINING = [
     ("proxy", "mixed --keys 50000 --consistency linearizable,bounded,serializable"),
     ("learner", f"range --keys 50000 {MANY_CLIENTS}"),
     ("voter", f"mixed --keys 50000 {ONE_CLIENT}"),
+    ("proxy", "kube --keys 1000"),  # It compacts only while all other keys are under bench/.
     ("proxy", "watch --keys 100 --prefix watched/ --rate 500"),
     ("proxy", "keepalive --keys 1000"),
-    ("proxy", "kube --keys 1000 --prefix objects/"),
 ]
 
 

@@ -5,8 +5,8 @@ coppice_library(loadgen_keys
   DEPS base)
 
 coppice_library(loadgen
-  SOURCES channel.cc control.cc cpu.cc effects.cc engine.cc existing_keys.cc histogram.cc kube_run.cc lease_run.cc
-          login.cc options.cc outputs.cc probe.cc read_modes.cc report.cc run.cc threads.cc watchers.cc wire.cc
+  SOURCES channel.cc control.cc cpu.cc effects.cc engine.cc existing_keys.cc histogram.cc kube_run.cc kube_survey.cc
+          lease_run.cc login.cc options.cc outputs.cc probe.cc read_modes.cc report.cc run.cc threads.cc watchers.cc wire.cc
           workload.cc fleet/agent.cc fleet/fleet.cc fleet/fleet_run.cc fleet/publisher.cc fleet/setup.cc
   DEPS checkers client_core loadgen_keys process_signals process_values coppice_proto rpc tls io base Boost::headers)
 

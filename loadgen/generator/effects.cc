@@ -5,6 +5,7 @@
 #include <algorithm>
 
 #include "common/base/check.h"
+#include "common/base/printable.h"
 
 namespace coppice::loadgen {
 namespace {
@@ -145,6 +146,12 @@ std::vector<std::string> SetupWarnings(const Options& options) {
     warnings.push_back(fmt::format(
         "the run uses only the first {} of {} existing keys; the limits are --keys and 64 MiB",
         options.keys, options.found->total));
+  }
+  if (!options.foreign_key.empty()) {
+    warnings.push_back(fmt::format(
+        "the run does not compact, because the store has other keys, such as \"{}\"; use an empty "
+        "cluster to include compactions",
+        Printable(options.foreign_key)));
   }
   return warnings;
 }

@@ -29,6 +29,7 @@ constexpr int kKeysOfALease = 1000;
 constexpr Revision kKept = 20'000;  // revisions
 constexpr Micros kProgressEvery = 100 * kMillisecond;
 constexpr Micros kKubeCatchUpMax = 10 * kSecond;
+// kube_survey.cc lists the ranges that have none of this file's keys.
 constexpr char kRoot[] = "/registry/pods/";
 constexpr char kRootEnd[] = "/registry/pods0";
 constexpr char kCompactKey[] = "compact_rev_key";
@@ -194,8 +195,7 @@ class KubeRun {
   void Begin() {
     for (std::size_t i = 0; i < kNamespaces; ++i) Watch(i);
     for (std::size_t i = 0; i < idle_; ++i) Work(*callers_[i]);
-    Caller& background = NewCaller();
-    Compact(background);
+    if (options_.foreign_key.empty()) Compact(NewCaller());
     NewLease(NewCaller());
     AskProgress();
     OnInterrupt(loop_, options_, [this] {

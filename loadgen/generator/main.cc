@@ -13,6 +13,7 @@
 #include "loadgen/generator/effects.h"
 #include "loadgen/generator/existing_keys.h"
 #include "loadgen/generator/fleet/setup.h"
+#include "loadgen/generator/kube_survey.h"
 #include "loadgen/generator/login.h"
 #include "loadgen/generator/options.h"
 #include "loadgen/generator/outputs.h"
@@ -77,6 +78,7 @@ Status SetUp(Options& options) {
   if (options.scenario == Scenario::kFleet) return SetUpFleet(options);
   COPPICE_ASSIGN_OR_RETURN(options.tokens, LogInAll(options));
   COPPICE_RETURN_IF_ERROR(ProbeTargets(options));
+  if (options.scenario == Scenario::kKube) return SurveyKubeStore(options);
   return options.existing_keys ? FindExistingKeys(options) : OkStatus();
 }
 

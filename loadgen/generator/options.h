@@ -92,6 +92,7 @@ struct Options {
   std::uint64_t seed = 1;
   bool existing_keys = false;              // implies that the run never writes
   std::shared_ptr<const FoundKeys> found;  // from FindExistingKeys, before the run
+  std::string foreign_key;                 // from SurveyKubeStore; empty if there is none
 
   double read_ratio = 0.95;                                 // of a mixed run
   double list_ratio = 0;                                    // of its reads

@@ -232,6 +232,32 @@ def files_are_replaced_only_by_a_result(voter):
     assert sorted(Path("kept").iterdir()) == files
 
 
+def kube_leaves_other_data_alone():
+    line = "kube --keys=100 --streams=1 --warmup=0s --duration=0.2s"
+
+    def compactions():
+        """Each attempt writes this key first."""
+        return gateway.call(target, "kv/range", {"key": b64("compact_rev_key")}).get("kvs")
+
+    with harness.coppice(1, 0, 0) as cluster:
+        target = cluster.node("v1").client
+        harness.coppicectl(target, "put", "bench/00000000", "value")
+        for _ in range(2):
+            assert "compact" not in str(measure(target, line)["warnings"]) and compactions()
+        harness.coppicectl(target, "del", "compact_rev_key")
+        for key in ("/app/colour", "app", "colour", "zone"):
+            harness.coppicectl(target, "put", key, "value")
+            warnings = str(measure(target, line)["warnings"])
+            assert "does not compact" in warnings and f'"{key}"' in warnings and not compactions(), warnings
+            harness.coppicectl(target, "del", key)
+        harness.coppicectl(target, "put", "/app/colour", "value")
+        for key in ("/registry/configmaps/a/b", "/registry/namespaces/default", "/registry/pods/default/web"):
+            harness.coppicectl(target, "put", key, "value")
+            before, done = revision(target), run(target, line)
+            assert done.returncode == 1 and f'"{key}"' in done.stderr and revision(target) == before, done
+            harness.coppicectl(target, "del", key)
+
+
 def on_one_voter(nodes, results):
     """The cases get the address of each of its listeners, and its process ID."""
     voter = {name: f"{harness.HOST}:{harness.free_port()}" for name in (*DEFAULTS, "metrics")}
@@ -249,7 +275,7 @@ def main():
     results = harness.Results()
     results.each((on_a_linearizable_listener_only_a_sample_of_reads_has_metadata,
                   an_audit_finds_a_default_that_the_probe_missed, replies_of_another_consistency_are_reported,
-                  a_server_without_trailers_gets_etcds_flag, etcd_is_detected))
+                  a_server_without_trailers_gets_etcds_flag, etcd_is_detected, kube_leaves_other_data_alone))
     network.run(on_one_voter, results)
     return results.close()
 
