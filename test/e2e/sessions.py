@@ -76,6 +76,19 @@ def another_cluster_refuses_the_session(nodes):
         raise AssertionError("the read succeeded")
 
 
+def a_bounded_read_needs_a_bound(nodes):
+    client = connect(nodes["CURRENT"], Session())
+    client.get("key")
+    for key in ("coppice-consistency", "coppice_consistency"):
+        client.metadata = ((key, "serializable, bounded"),)
+        try:
+            client.get("key")
+        except ValueError as error:
+            assert "needs coppice-max-staleness" in str(error), error
+        else:
+            raise AssertionError("the read succeeded")
+
+
 def go_tests(nodes):
     # The module has the soak client's versions, so the two share Go's build cache.
     environment = dict(os.environ, CGO_ENABLED="0", GOFLAGS="-buildvcs=false", **nodes)
@@ -95,7 +108,8 @@ def main():
         else:
             results.skip("the Go interceptor passes its tests", "there is no go")
         results.each((reads_miss_writes_without_a_session, threads_read_their_writes, reads_include_a_revocation,
-                      another_cluster_refuses_the_session, reads_include_watched_events), nodes)
+                      another_cluster_refuses_the_session, reads_include_watched_events, a_bounded_read_needs_a_bound),
+                     nodes)
     return results.close()
 
 

@@ -1,8 +1,8 @@
 // Package session gives etcd's Go client read-your-writes and monotonic reads on Coppice, at any
 // consistency. Copy this file into your program.
 //
-// Prefer the module in client/go. It also chooses consistencies, refuses a bounded read without a
-// bound, and keeps its session with etcd. See docs/using/clients.md.
+// Prefer the module in client/go. It also chooses consistencies, and keeps its session with etcd.
+// See docs/using/clients.md.
 package session
 
 import (
@@ -13,7 +13,9 @@ import (
 
 	"go.etcd.io/etcd/api/v3/etcdserverpb"
 	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/metadata"
+	"google.golang.org/grpc/status"
 )
 
 // Session tracks the highest revision of all responses, and sends it as coppice-min-revision.
@@ -55,6 +57,27 @@ func (s *Session) observe(response any) {
 	}
 }
 
+// values returns the list that a server reads from both spellings of a key.
+func values(ctx context.Context, key string) []string {
+	md, _ := metadata.FromOutgoingContext(ctx)
+	list := strings.Join(md[key], ",") + "," + strings.Join(md[strings.ReplaceAll(key, "-", "_")], ",")
+	return strings.Fields(strings.ReplaceAll(list, ",", " "))
+}
+
+// checkBound refuses a bounded read without a bound. Beside the session's minimum revision, a
+// server would accept it and serve data of any age.
+func checkBound(ctx context.Context, method string) error {
+	if !strings.HasPrefix(method, "/etcdserverpb.KV/") || len(values(ctx, "coppice-max-staleness")) > 0 {
+		return nil
+	}
+	for _, consistency := range values(ctx, "coppice-consistency") {
+		if consistency == "bounded" {
+			return status.Error(codes.InvalidArgument, "coppice: a bounded read needs coppice-max-staleness")
+		}
+	}
+	return nil
+}
+
 func (s *Session) withRevision(ctx context.Context, method string) context.Context {
 	s.mutex.Lock()
 	cluster, revision := s.cluster, s.revision
@@ -67,6 +90,9 @@ func (s *Session) withRevision(ctx context.Context, method string) context.Conte
 
 func (s *Session) unary(ctx context.Context, method string, request, response any, conn *grpc.ClientConn,
 	invoke grpc.UnaryInvoker, options ...grpc.CallOption) error {
+	if err := checkBound(ctx, method); err != nil {
+		return err
+	}
 	err := invoke(s.withRevision(ctx, method), method, request, response, conn, options...)
 	if err == nil {
 		s.observe(response)
@@ -76,6 +102,9 @@ func (s *Session) unary(ctx context.Context, method string, request, response an
 
 func (s *Session) stream(ctx context.Context, desc *grpc.StreamDesc, conn *grpc.ClientConn, method string,
 	open grpc.Streamer, options ...grpc.CallOption) (grpc.ClientStream, error) {
+	if err := checkBound(ctx, method); err != nil {
+		return nil, err
+	}
 	stream, err := open(s.withRevision(ctx, method), desc, conn, method, options...)
 	if err != nil {
 		return nil, err

@@ -112,6 +112,22 @@ func TestStreamedRangesAreMonotonic(t *testing.T) {
 	}
 }
 
+func TestABoundedReadNeedsABound(t *testing.T) {
+	client := connect(t, "CURRENT", new(Session).DialOptions())
+	must(client.Get(bounded, "key"))
+	for _, key := range []string{"coppice-consistency", "coppice_consistency"} {
+		ctx := metadata.AppendToOutgoingContext(context.Background(), key, "serializable, bounded")
+		if _, err := client.Get(ctx, "key"); status.Code(err) != codes.InvalidArgument {
+			t.Error("Get: expected InvalidArgument, got", err)
+		}
+		_, err := client.ActiveConnection().NewStream(ctx,
+			&grpc.StreamDesc{ServerStreams: true}, "/etcdserverpb.KV/RangeStream")
+		if status.Code(err) != codes.InvalidArgument {
+			t.Error("GetStream: expected InvalidArgument, got", err)
+		}
+	}
+}
+
 func TestAnotherClusterRefusesTheSession(t *testing.T) {
 	options := new(Session).DialOptions()
 	must(connect(t, "CURRENT", options).Get(bounded, "key"))

@@ -1,7 +1,7 @@
 """Gives python-etcd3 read-your-writes and monotonic reads on Coppice. Copy this file into your program.
 
-Prefer the package in client/python. It also supports aetcd, chooses consistencies, refuses a bounded read without a
-bound, and keeps its session with etcd. See docs/using/clients.md.
+Prefer the package in client/python. It also supports aetcd, chooses consistencies, and keeps its session with etcd.
+See docs/using/clients.md.
 """
 
 import threading
@@ -11,6 +11,12 @@ from typing import Any
 
 import grpc
 from etcd3 import etcdrpc, watch
+
+
+def _values(details: Any, key: str) -> list[str]:
+    """Returns the list that a server reads from both spellings of a key."""
+    return [word for name, value in details.metadata or () if name.replace("_", "-") == key
+            for word in value.replace(",", " ").split()]
 
 
 class Session(grpc.UnaryUnaryClientInterceptor, grpc.StreamStreamClientInterceptor):  # type: ignore[misc]
@@ -37,7 +43,12 @@ class Session(grpc.UnaryUnaryClientInterceptor, grpc.StreamStreamClientIntercept
     def intercept_unary_unary(self, continuation: Any, details: Any, request: Any) -> Any:
         with self._lock:
             cluster, revision = self._cluster, self._revision
-        if revision and details.method.startswith("/etcdserverpb.KV/"):
+        is_kv = details.method.startswith("/etcdserverpb.KV/")
+        if is_kv and "bounded" in _values(details, "coppice-consistency") \
+                and not _values(details, "coppice-max-staleness"):
+            # Beside the minimum revision, a server would accept this and serve data of any age.
+            raise ValueError("a bounded read needs coppice-max-staleness")
+        if is_kv and revision:
             # gRPC takes the fields that are missing here from the original call.
             details = SimpleNamespace(
                 metadata=(*(details.metadata or ()), ("coppice-min-revision", f"{cluster:x}/{revision}")))
