@@ -15,6 +15,8 @@ namespace {
 
 // How long a failed acquisition waits for its key's deletion before the Sweeper takes over.
 constexpr Micros kWithdrawTimeout = kSecond;
+// A name that is released sooner than this costs the servers no watch.
+constexpr Micros kMonitorDelay = 100 * kMillisecond;
 
 etcdserverpb::Compare CreatedAt(const std::string& key, Revision revision) {
   etcdserverpb::Compare compare;
@@ -51,22 +53,29 @@ Contender::~Contender() {
 }
 
 Status Contender::Acquire(const std::string& value, const WaitOptions& options) {
-  COPPICE_RETURN_IF_ERROR(CheckIdle());
+  COPPICE_RETURN_IF_ERROR(RequireIdle());
   std::stop_source either;
   const auto stop = [&either] { either.request_stop(); };
   const std::stop_callback on_stop(options.stop, stop);
   const std::stop_callback on_end(session_.ended(), stop);
   const Time deadline = DeadlineOf(options);
   const StatusOr<bool> oldest = Enqueue(value, CallUntil(deadline, either.get_token()));
-  if (!oldest.ok() || *oldest) return Settle(oldest.status());
-  return Settle(AwaitTurn(deadline, either.get_token()));
+  const bool waits = oldest.ok() && !*oldest;
+  COPPICE_RETURN_IF_ERROR(
+      Settle(waits ? AwaitTurn(deadline, either.get_token()) : oldest.status()));
+  StartMonitor();
+  return OkStatus();
 }
 
 StatusOr<bool> Contender::TryAcquire(const CallOptions& options) {
-  COPPICE_RETURN_IF_ERROR(CheckIdle());
+  COPPICE_RETURN_IF_ERROR(RequireIdle());
   const StatusOr<bool> oldest = Enqueue("", options);
   COPPICE_RETURN_IF_ERROR(Settle(oldest.status()));
-  if (!*oldest) Release({.timeout = kWithdrawTimeout}).IgnoreError();
+  if (*oldest) {
+    StartMonitor();
+  } else {
+    Release({.timeout = kWithdrawTimeout}).IgnoreError();
+  }
   return *oldest;
 }
 
@@ -78,13 +87,19 @@ StatusOr<bool> Contender::Publish(const std::string& value, const CallOptions& o
   const auto result = session_.client().Txn(txn, RequireLeader(options));
   if (!result.ok()) return result.status;
   if (result.reply.succeeded()) return true;
+  ForgetDeletedKey();
+  return false;
+}
+
+void Contender::ForgetDeletedKey() {
   fate_.may_exist = false;
   Release({}).IgnoreError();
-  return false;
 }
 
 Status Contender::Release(const CallOptions& options) {
   if (key_.empty()) return OkStatus();
+  monitor_ = {};
+  deleted_ = false;
   Status status;
   if (session_.orphaned_) {
     status = MakeStatus(StatusCode::kAborted, "session orphaned: the key stays with the lease");
@@ -105,8 +120,9 @@ etcdserverpb::Compare Contender::IsOwner() const {
   return revision_ == 0 ? CreatedAt(QueueBegin(name_), -1) : CreatedAt(key_, revision_);
 }
 
-Status Contender::CheckIdle() const {
+Status Contender::RequireIdle() {
   COPPICE_RETURN_IF_ERROR(session_.status());
+  if (deleted_) ForgetDeletedKey();
   if (key_.empty()) return OkStatus();
   return MakeStatus(StatusCode::kFailedPrecondition, "mutex: already locked by this object");
 }
@@ -221,6 +237,26 @@ Status Contender::Settle(const Status& status) {
     Release({.timeout = kWithdrawTimeout}).IgnoreError();
   }
   return result;
+}
+
+void Contender::StartMonitor() {
+  monitor_ = std::jthread([this](const std::stop_token& stop) { deleted_ = AwaitLoss(stop); });
+}
+
+bool Contender::AwaitLoss(const std::stop_token& stop) {
+  etcdserverpb::TxnRequest txn;
+  *txn.add_compare() = IsOwner();
+  Micros pause = kMonitorDelay;
+  while (session_.Wait({.timeout = pause, .stop = stop}).ok() && !stop.stop_requested()) {
+    const auto found = session_.client().Txn(txn, LinearizableRead({.stop = stop}));
+    if (found.ok() && !found.reply.succeeded()) return true;
+    // During an outage, the session's renewals decide how long the name counts as owned.
+    const bool watched =
+        found.ok() &&
+        AwaitDelete(key_, found.reply.header().revision(), Now() + kQueueRecheckMax, stop).ok();
+    pause = watched ? 0 : kSecond;
+  }
+  return false;
 }
 
 Status WatchFailure(const Watcher& watcher) {

@@ -1,7 +1,9 @@
 #pragma once
 
+#include <atomic>
 #include <stop_token>
 #include <string>
+#include <thread>
 #include <utility>
 
 #include "client/client.h"
@@ -14,7 +16,7 @@ namespace coppice::client {
 //
 // The protocol is that of etcd's concurrency package. Each contender creates a key under NAME/ with
 // its lease, and the key with the lowest create revision owns the name. The others watch only their
-// predecessor, so a release wakes one waiter.
+// predecessor, so a release wakes one waiter. The owner watches its own key on a thread.
 //
 // Thread: one at a time. Invariant: between calls, it has a key only if it acquired the name.
 class Contender {
@@ -33,6 +35,8 @@ class Contender {
   // Session::Orphan, it only forgets the key, and fails.
   Status Release(const CallOptions& options);
 
+  // Whether it acquired the name, the session is alive, and the key was not seen to be deleted.
+  bool owns() const { return revision_ != 0 && !deleted_ && session_.alive(); }
   etcdserverpb::Compare IsOwner() const;
   Session& session() const { return session_; }
   const std::string& name() const { return name_; }
@@ -40,7 +44,9 @@ class Contender {
   Revision revision() const { return revision_; }
 
  private:
-  Status CheckIdle() const;
+  // Fails if it has a key, unless someone else has deleted that.
+  Status RequireIdle();
+  void ForgetDeletedKey();
   std::string UsualKey() const;
   // Chooses the key, which on a resumed lease may be one that the earlier session left.
   Status ClaimKey(const CallOptions& options);
@@ -53,6 +59,9 @@ class Contender {
   // Ends an acquisition, and gives up the key unless both it and the session are good. A key that
   // the earlier session may have held stays for the next acquisition.
   Status Settle(const Status& status);
+  void StartMonitor();
+  // Returns true once the owner's key is gone, and false at `stop` or the end of the session.
+  bool AwaitLoss(const std::stop_token& stop);
 
   Session& session_;
   const std::string name_;
@@ -60,6 +69,8 @@ class Contender {
   Revision revision_ = 0;  // the key's create revision
   KeyFate fate_;
   bool may_be_held_ = false;  // the key is inherited, and was not seen to have a predecessor
+  std::atomic<bool> deleted_{false};
+  std::jthread monitor_;  // runs AwaitLoss; `key_` and `revision_` are constant until it is joined
 };
 
 // Returns OK if a watch ended only because its time was up or its start was compacted.

@@ -144,7 +144,7 @@ Status Election::Resign(const CallOptions& options) {
 }
 
 bool Election::leading() const {
-  return revision() != 0 && contender_->session().alive();
+  return contender_->owns();
 }
 
 etcdserverpb::Compare Election::IsLeader() const {

@@ -43,8 +43,8 @@ class Election {
   // deleting the key.
   Status Resign(const CallOptions& options = {});
 
-  // Returns whether the campaign was won and the session is alive. This asks no server, so it
-  // misses a deletion of the key by someone else.
+  // Returns whether the campaign was won, the session is alive and the key still exists. It does
+  // not block: a watch reports a deletion by someone else shortly afterwards.
   bool leading() const;
   // Returns a comparison that is true exactly while this leadership lasts.
   etcdserverpb::Compare IsLeader() const;

@@ -25,7 +25,7 @@ Status Mutex::Unlock(const CallOptions& options) {
 }
 
 bool Mutex::held() const {
-  return revision() != 0 && contender_->session().alive();
+  return contender_->owns();
 }
 
 etcdserverpb::Compare Mutex::IsOwner() const {

@@ -40,8 +40,8 @@ class Mutex {
   // Fails with kFailedPrecondition if the lock was not acquired.
   Status Unlock(const CallOptions& options = {});
 
-  // Returns whether the lock was acquired and the session is alive. This asks no server, so it
-  // misses a deletion of the key by someone else.
+  // Returns whether the lock was acquired, the session is alive and the key still exists. It does
+  // not block: a watch reports a deletion by someone else shortly afterwards.
   bool held() const;
   // Returns a comparison that is true exactly while this acquisition holds the lock.
   etcdserverpb::Compare IsOwner() const;

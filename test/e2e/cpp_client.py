@@ -148,9 +148,16 @@ def a_deleted_key_is_no_longer_the_owner(scene):
     scene.await_keys("deleted/", 2)
     scene.etcdctl("del", scene.keys("deleted/")[1])
     scene.etcdctl("del", key)
-    assert holder.says("mutex held deleted"), "held() asks no server"
+    harness.eventually(lambda: not holder.says("mutex held deleted"))
     assert waiter.line().startswith("ABORTED: the key deleted/")
     assert not holder.says("mutex owns deleted")
+    for acquire, check in (("mutex lock deleted", "mutex held deleted"),
+                           ("election campaign deposed value", "election leading deposed")):
+        for _ in range(2):
+            key = holder.ok(acquire)[0]
+            assert holder.says(check)
+            scene.etcdctl("del", key)
+            harness.eventually(lambda check=check: not holder.says(check))
 
 
 def failed_acquisitions_leave_no_key(scene):
