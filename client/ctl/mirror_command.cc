@@ -44,6 +44,12 @@ class Writer {
   Outcome Put(const mvccpb::KeyValue& pair) {
     const std::string key = rename_(pair.key());
     if (Outcome failed = MakeRoom(key, key.size() + pair.value().size())) return failed;
+    if (pair.lease() != 0 && !std::exchange(saw_lease_, true)) {
+      fmt::print(stderr,
+                 "Warning: {} has a lease, and its copy has none. Copies expire only while the "
+                 "mirror runs: before a switch, stop the clients and let their leases end\n",
+                 Quote(pair.key()));
+    }
     etcdserverpb::PutRequest& put = *txn_.add_success()->mutable_request_put();
     put.set_key(key);
     put.set_value(pair.value());
@@ -109,6 +115,7 @@ class Writer {
   std::unordered_set<std::string> keys_;  // in it
   std::size_t bytes_ = 0;
   bool reached_ = false;
+  bool saw_lease_ = false;
   std::int64_t revision_ = 0;  // 0: all keys are yet to be copied
   std::atomic<std::int64_t> written_ = 0;
 };

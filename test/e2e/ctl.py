@@ -2,6 +2,7 @@
 """coppicectl says what etcdctl says: each runs the same command lines against an etcd of its own."""
 
 import re
+import subprocess
 import sys
 
 import harness
@@ -91,6 +92,17 @@ def mirrors():
             finally:
                 mirror.kill()
                 mirror.wait()
+        lease = run("lease", "grant", "600").split()[1]
+        run("put", "lock/a", "held", f"--lease={lease}")
+        with coppicectl.start(etcd["client"], "make-mirror", "--prefix=lock/", "--dest-prefix=copy/", etcd["client"],
+                              stderr=subprocess.PIPE, text=True) as mirror:
+            try:
+                harness.eventually(lambda: run("get", "copy/a"))
+                run("lease", "revoke", lease)
+                harness.eventually(lambda: not run("get", "copy/a"))
+            finally:
+                mirror.kill()
+            assert '"lock/a" has a lease' in mirror.stderr.read()
     for arguments, said in (([], "one destination"), (["x", "--dest-prefix=b", "--no-dest-prefix"], "choose one"),
                             (["127.0.0.1:1"], "cannot connect")):
         done = Tool(COPPICECTL, wait_s=None).run("127.0.0.1:1", "make-mirror", *arguments, timeout_s=30)
