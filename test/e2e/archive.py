@@ -112,6 +112,11 @@ def start_a_second_history(cluster, manual, expected, lost):
                   second["history"])
     for history, wanted in ((first, lost), (second, contents(root))):
         expect(archive.exported(f"--rev={lost['revision']} --history={history['history']}", auth=True), wanted)
+    last = f"export --history={old['history']} {cluster.folder}/last.db"
+    said = archive.fails(last, "has ended", f"--history={second['history']}").stderr
+    moment = re.search(r"--as-of=\S+", said)[0]
+    assert f"Revision {old['restorable'][-1]['to_revision']} " in archive.ok(f"{last} {moment}")
+    archive.ok(f"export --history={second['history']} {cluster.folder}/last.db")
     expect(manual.run("archive verify").count(": intact;"), 2)
 
 
@@ -145,6 +150,16 @@ def follow_the_manual(archive):
         cluster.start("v1")
         start_a_second_history(cluster, manual, expected, lost)
         expect(manual.unused, set(), "commands of the manual that were not run")
+
+
+def two_running_clusters_may_share_a_target():
+    with archiving.in_directory() as archive, running(archive) as first, running() as second:
+        second.start_learner(archive.learner_flags(), "l2")
+        second.await_base("l2")
+        histories = archive.histories()
+        expect(len(histories), 2)
+        for history in histories:
+            archive.ok(f"export --history={history['history']} {first.folder}/last.db")
 
 
 def the_manual_works_with_s3():
@@ -466,6 +481,7 @@ def the_log_before_a_restart_counts_towards_the_next_base():
 
 if __name__ == "__main__":
     archiving.main([the_manual_works_with_s3, the_manual_works_with_a_directory,
+                    two_running_clusters_may_share_a_target,
                     errors_lost_replies_and_small_pages_lose_nothing, a_redirect_is_not_followed,
                     credentials_rotate_over_tls, bad_flags_and_urls_are_refused, each_stored_format_is_read,
                     history_always_shows_authors, history_says_where_the_archive_ends,

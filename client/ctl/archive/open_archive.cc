@@ -15,6 +15,8 @@ namespace {
 
 constexpr int kArchiveAttempts = 7;  // with 6 s of pauses
 constexpr std::size_t kArchiveReadsAhead = 7;
+// An idle cluster's archive grows each minute. The rest allows for restarts and clock skew.
+constexpr Micros kHistorySilenceMax = 10 * 60 * kSecond;
 
 // Whether a chain of an unknown history that ends with `name` may have later writes than `end`.
 bool MayFollow(const archive::Name& name, const archive::Name& end) {
@@ -22,6 +24,21 @@ bool MayFollow(const archive::Name& name, const archive::Name& end) {
   const Micros end_time = archive::StampedTimeOf(end);
   if (time == 0 || end_time == 0) return name.revision > end.revision;
   return name.revision != end.revision && time >= end_time;
+}
+
+std::string_view LearnerOf(const archive::Chain& chain) {
+  return std::string_view(chain.end.chain).substr(0, chain.end.chain.find('/'));
+}
+
+// Whether `newer` has taken over from `old`. Two running clusters may share a target, so a later
+// beginning is not enough: `old` must have been silent for long, or its learner must have moved on.
+bool Supersedes(const archive::History& newer, const archive::History& old) {
+  if (!newer.identified() || BeginOf(newer).through <= BeginOf(old).through) return false;
+  const Micros end = EndOf(old).through;
+  if (EndOf(newer).through - end > kHistorySilenceMax) return true;
+  return BeginOf(newer).through > end &&
+         std::ranges::find_first_of(newer.chains, old.chains, {}, LearnerOf, LearnerOf) !=
+             newer.chains.end();
 }
 
 std::string HistoryLines(const std::vector<const archive::History*>& histories) {
@@ -65,7 +82,9 @@ Outcome OpenArchive::Open(const ArchiveFlags& flags) {
   }
   selected_ = !flags.history.empty();
   if (!selected_) return {};
-  std::erase_if(histories_, [&flags](const auto& history) { return history.id != flags.history; });
+  for (archive::History& history : std::exchange(histories_, {})) {
+    (history.id == flags.history ? histories_ : unselected_).push_back(std::move(history));
+  }
   if (!histories_.empty()) return {};
   return Error(fmt::format("the archive has no history {}: `archive status` lists them",
                            Quote(flags.history)));
@@ -116,6 +135,18 @@ Outcome OpenArchive::CheckLogsWithoutBase(std::vector<std::string>& lost,
 
 Outcome OpenArchive::RequireNewest(const archive::History& history) const {
   const archive::Name end = EndOf(history);
+  const auto successor =
+      std::find_if(unselected_.rbegin(), unselected_.rend(),
+                   [&history](const auto& other) { return Supersedes(other, history); });
+  if (successor != unselected_.rend()) {
+    const std::string moment = archive::StampedTimeOf(end) != 0
+                                   ? "--as-of=" + TimeText(end.time)
+                                   : fmt::format("--rev={}", end.revision);
+    return Error(
+        fmt::format("history {} has ended, and a newer one goes on. Use --history={} for that one, "
+                    "or add {} for the last state of the old one",
+                    history.id, successor->id, moment));
+  }
   for (const archive::History& other : histories_) {
     if (other.identified() || &other == &history) continue;
     for (const archive::Chain& chain : other.chains) {

@@ -41,7 +41,8 @@ class OpenArchive {
   // that end before that history does. It fails only if the archive cannot be listed.
   Outcome CheckLogsWithoutBase(std::vector<std::string>& lost,
                                const archive::History* after = nullptr);
-  // Fails if chains that cannot be read may have a later state than the history.
+  // Fails if another history has taken over from this one, or if chains that cannot be read may
+  // have a later state.
   Outcome RequireNewest(const archive::History& history) const;
   // Creates the scratch directory. A replay must end before this object does.
   StatusOr<const archive::Workspace*> MakeWorkspace();
@@ -52,7 +53,8 @@ class OpenArchive {
   io::PosixDisk scratch_disk_;
   std::shared_ptr<archive::Target> target_;
   std::vector<archive::History> histories_;
-  bool selected_ = false;  // by --history
+  bool selected_ = false;                     // by --history
+  std::vector<archive::History> unselected_;  // the others
   std::unique_ptr<ScratchDirectory> scratch_;
   std::optional<archive::Workspace> workspace_;
   ProgressBar bar_{"Reading", ProgressUnit::kRevisions};
