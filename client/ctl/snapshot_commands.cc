@@ -12,6 +12,7 @@
 #include <system_error>
 
 #include "client/ctl/backup_output.h"
+#include "client/ctl/backup_source.h"
 #include "client/ctl/command.h"
 #include "client/ctl/history/extract.h"
 #include "client/ctl/input_text.h"
@@ -128,26 +129,24 @@ class SaveCommand final : public Command {
     }
     if (!data_dir_.empty()) return RunOffline(path);
     if (without_log_) return BadArgs("--without-log needs --data-dir");
-    for (const std::string& endpoint : context.session.endpoints()) {
-      const Stubs stubs(endpoint, context.options.tls);
-      if (!stubs.Connected(context.options.dial_timeout)) continue;
-      client::Client client(context.session.OptionsFor({endpoint}));
-      const auto login = client.LogIn();
-      if (!login.ok()) {
-        return context.session.ReportLogin(
-            login, "stop the node and run `coppicectl snapshot save --data-dir=DIR FILE`");
-      }
-      std::string version;
-      const Status saved = SaveBackup(path, to_stdout_, [&](const BackupSink& add) {
-        return Fetch(stubs, context.options, login.reply, add, version);
-      });
-      if (!saved.ok()) return Failure{kExitInterrupted, Named(path, saved)->message};
-      if (to_stdout_) return {};
-      fmt::print("Snapshot saved at {}\n", path);
-      if (!version.empty()) fmt::print("Server version {}\n", version);
-      return {};
+    BackupSource source;
+    if (Outcome failed = ChooseBackupSource(context, source)) return failed;
+    std::string version;
+    const Status saved = SaveBackup(path, to_stdout_, [&](const BackupSink& add) {
+      return Fetch(*source.stubs, context.options, source.token, add, version);
+    });
+    if (!saved.ok()) return Failure{kExitInterrupted, Named(path, saved)->message};
+    if (!source.current.ok()) {
+      // The backup job relies on "may lack recent writes".
+      fmt::print(stderr,
+                 "Warning: the backup may lack recent writes, because {} could not confirm that it "
+                 "is up to date: {}. If the cluster has a quorum, use another endpoint\n",
+                 source.stubs->endpoint, Explain(source.current));
     }
-    return context.session.Unreachable();
+    if (to_stdout_) return {};
+    fmt::print("Snapshot saved at {}\n", path);
+    if (!version.empty()) fmt::print("Server version {}\n", version);
+    return {};
   }
 
  private:

@@ -17,18 +17,19 @@ import grpc
 import harness
 from cluster.ctl import environment
 from harness import coppicectl
+from support.relayed import relayed
 
 SCRIPT = Path(harness.ROOT, "deploy/helm/coppice/files/backup.sh")
 
 
-def run_job(cluster):
+def run_job(cluster, status=0, **variables):
     """Keeps two backups. Returns the job's warnings."""
     while Path(time.strftime("backup-%Y%m%dT%H%M%SZ.db", time.gmtime())).exists():
         time.sleep(0.05)
     settings = environment(KEEP="2", COPPICECTL_ENDPOINTS=cluster.endpoints("voter"),
-                           PATH=f"{os.path.abspath(harness.BIN_DIR)}:{os.environ['PATH']}")
+                           PATH=f"{os.path.abspath(harness.BIN_DIR)}:{os.environ['PATH']}") | variables
     done = subprocess.run(["bash", SCRIPT], env=settings, capture_output=True, text=True, check=False)
-    assert done.returncode == 0, done
+    assert done.returncode == status, done
     return done.stderr
 
 
@@ -172,6 +173,28 @@ def files_of_killed_writers_do_not_pile_up(cluster):
     assert sorted(os.listdir()) == ["download.part", "first.db", "last.db"], os.listdir()
 
 
+def a_cut_off_node_gives_no_fresh_backup():
+    def job(status, *names):
+        """Returns the warnings, the revision of latest.db, and whether a success was recorded."""
+        Path("metrics").unlink(missing_ok=True)
+        said = run_job(cluster, status, METRICS_FILE="metrics", COPPICECTL_COMMAND_TIMEOUT="2s",
+                       COPPICECTL_ENDPOINTS=",".join(cluster.node(name).client for name in names))
+        recorded = not Path("metrics").read_text(encoding="utf-8").endswith(" 0\n")
+        return said, coppicectl.json(None, "snapshot", "status", "latest.db")["revision"], recorded
+
+    with tempfile.TemporaryDirectory() as folder, contextlib.chdir(folder), relayed(1, 1) as (cluster, network):
+        put(cluster, "a")
+        coppicectl(cluster.node("l1").client, "get", "a")
+        network.block("v1", "l1")
+        network.block("l1", "v1")
+        put(cluster, "a")
+        said, *outcome = job(1, "l1")
+        assert "does not count as a backup" in said and outcome == [2, False], (said, outcome)
+        assert job(0, "l1", "v1") == ("", 3, True)
+        before = backups()
+        assert job(1, "l1")[1:] == (3, False) and backups() == before
+
+
 def in_a_new_folder(case):
     with tempfile.TemporaryDirectory() as folder, contextlib.chdir(folder), harness.coppice(1) as cluster:
         case(cluster)
@@ -183,6 +206,7 @@ def main():
                   a_higher_revision_does_not_hide_another_history, a_corrupt_newer_backup_does_not_condemn_the_older,
                   overlapping_writers_leave_a_whole_backup, files_of_killed_writers_do_not_pile_up],
                  through=in_a_new_folder)
+    results.each([a_cut_off_node_gives_no_fresh_backup])
     return results.close()
 
 

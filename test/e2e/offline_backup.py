@@ -15,6 +15,7 @@ import tempfile
 from pathlib import Path
 from unittest import mock
 
+import attach_rig
 import harness
 from harness import eventually
 from cluster import is_paused
@@ -176,7 +177,7 @@ def no_write_permission_is_needed(top):
 def a_copy_of_etcd_is_saved_with_a_warning(top):
     shutil.unpack_archive(f"{FIXTURES}/../following/ef3b59c2.tar.xz", top)
     for name in ("v1", "l1"):
-        assert "without its leases and passwords" in save(top / name, top / f"{name}.db")
+        assert "without its passwords" in save(top / name, top / f"{name}.db")
     expect(revision_of(top / "v1.db"), revision_of(top / "l1.db"))
     with harness.coppice() as cluster:
         cluster.kill("v1")
@@ -185,6 +186,25 @@ def a_copy_of_etcd_is_saved_with_a_warning(top):
         cluster.start("v1")
         cluster.wait_ready(["v1"])
         expect(ctl(cluster, "v1", "del", "app/", "--prefix")["deleted"], 3)
+
+
+def leased_keys_in_a_copy_of_etcd_can_expire(top):
+    with attach_rig.source(None) as etcd, attach_rig.attached_to(etcd, (1, 0, 0)) as cluster:
+        source = etcd.client("v1")
+        held = source.lease(b"lock")
+        for key in (b"deleted", b"released"):
+            source.lease(key)
+        source.call("DeleteRange", key=b"deleted")
+        source.put(b"released")
+        assert cluster.client("v1").get(b"released")
+        cluster.stop(["v1"])
+        save(Path(cluster.folder, "v1"), top / "db")
+        attach_rig.restore(etcd, str(top / "db"))
+        restored = etcd.client("v1")
+        expect([int(lease["ID"]) for lease in restored.call("LeaseLeases").get("leases", [])], [int(held)])
+        expect(int(restored.call("LeaseTimeToLive", ID=held)["grantedTTL"]), 3600)
+        restored.call("LeaseRevoke", ID=held)
+        expect(len(attach_rig.keys(restored)), 1, "keys without a lease")
 
 
 def lose_quorum(cluster, token=None):
@@ -213,6 +233,9 @@ def a_crashed_learner_gives_status_and_backup(top):
             assert "lost its newest writes" in str(status["errors"]), status
             tool(endpoint, "snapshot", "save", f"{top}/db")
             expect(revision_of(top / "db"), flushed)
+        both = f"{cluster.node('v3').client},{endpoint}"
+        done = harness.coppicectl.run(both, "snapshot", "save", f"{top}/db", "--command-timeout=2s")
+        assert done.returncode == 0 and f"may lack recent writes, because {endpoint}" in done.stderr, done
         assert cluster.client("l1").call("ClusterStatus")["nodes"]
         harness.coppicectl.fails(endpoint, "get", "k", "--consistency=s", "--command-timeout=300ms")
 
@@ -309,8 +332,8 @@ def in_folder(case):
 
 SHORT = [a_crashed_voters_backup_includes_its_log, kept_stores_are_read_while_their_learner_runs,
          wrong_directories_are_refused, no_write_permission_is_needed, a_copy_of_etcd_is_saved_with_a_warning,
-         a_crashed_learner_gives_status_and_backup, a_crashed_learner_still_checks_rights,
-         every_fixture_is_saved_at_its_last_revision]
+         leased_keys_in_a_copy_of_etcd_can_expire, a_crashed_learner_gives_status_and_backup,
+         a_crashed_learner_still_checks_rights, every_fixture_is_saved_at_its_last_revision]
 LONG = [every_fixtures_backup_restores, a_million_keys_need_little_memory]
 
 if __name__ == "__main__":

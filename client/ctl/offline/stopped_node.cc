@@ -4,6 +4,8 @@
 
 #include <algorithm>
 #include <filesystem>
+#include <set>
+#include <unordered_map>
 #include <utility>
 
 #include "client/ctl/offline/overlay_engine.h"
@@ -14,6 +16,7 @@
 #include "common/mvcc/attach_codec.h"
 #include "common/mvcc/checkpoint.h"
 #include "common/mvcc/generation.h"
+#include "common/mvcc/lease_index.h"
 #include "common/mvcc/rocksdb/rocksdb_reader.h"
 #include "common/mvcc/rows.h"
 #include "common/process/data_dir/data_dir.h"
@@ -26,6 +29,8 @@ namespace coppice::ctl {
 namespace {
 
 constexpr std::size_t kBackupPieceBytes = 512U << 10;
+// Long enough for a restore, and for an owner that is still alive to reconnect and renew.
+constexpr std::int64_t kStandInLeaseTtlS = 3600;
 
 Status Unsuitable(std::string_view why) {
   return MakeStatus(StatusCode::kFailedPrecondition, why);
@@ -89,6 +94,40 @@ class RowsThrough final : public mvcc::KvSnapshot {
   const std::shared_ptr<const mvcc::KvSnapshot> rows_;
   const std::string end_;
 };
+
+// Returns the leases that current keys name.
+StatusOr<std::set<std::int64_t>> LeasesInUse(const mvcc::KvSnapshot& rows) {
+  std::unordered_map<std::string, std::int64_t> leased;
+  COPPICE_RETURN_IF_ERROR(rows.Scan(mvcc::KvEngine::Family::kRev, "", "", [&](auto key, auto row) {
+    mvcc::RowId id;
+    const mvcc::RecordPtr record = mvcc::ParseRowKey(key, id) ? mvcc::ParseRow(id, row) : nullptr;
+    if (record == nullptr) return true;  // Writing the backup reports it.
+    if (record->lease() != 0) {
+      leased[std::string(record->key())] = record->lease();
+    } else {
+      leased.erase(std::string(record->key()));
+    }
+    return true;
+  }));
+  std::set<std::int64_t> ids;
+  for (const auto& [key, id] : leased) ids.insert(id);
+  return ids;
+}
+
+// A copy of etcd knows each key's lease ID, but not the leases. Without them, a restored lock
+// would be held for ever.
+StatusOr<std::shared_ptr<const mvcc::KvSnapshot>> WithStandInLeases(
+    std::shared_ptr<const mvcc::KvSnapshot> rows) {
+  COPPICE_ASSIGN_OR_RETURN(const std::set<std::int64_t> ids, LeasesInUse(*rows));
+  OverlayEngine engine(std::move(rows));
+  for (const std::int64_t id : ids) {
+    const mvcc::KvEngine::Write write{
+        mvcc::KvEngine::Family::kMeta, mvcc::LeaseKey(id),
+        mvcc::EncodeLease({.id = id, .ttl = kStandInLeaseTtlS, .granted = Index(1)})};
+    COPPICE_RETURN_IF_ERROR(engine.Apply({&write, 1}));
+  }
+  return engine.rows();
+}
 
 }  // namespace
 
@@ -183,10 +222,11 @@ Status StoppedNode::CheckAttachment() {
   if (attachment.mode == mvcc::AttachMode::kNone || attachment.mode == mvcc::AttachMode::kOwn) {
     return OkStatus();
   }
-  rows_ = std::make_shared<RowsThrough>(rows_, last_.revision);
+  COPPICE_ASSIGN_OR_RETURN(rows_,
+                           WithStandInLeases(std::make_shared<RowsThrough>(rows_, last_.revision)));
   warnings_.emplace_back(
-      "this is a copy of an attached etcd, without its leases and passwords: keys that had a "
-      "lease will not expire, and a restore needs --without-auth if users log in with passwords");
+      "this is a copy of an attached etcd, without its passwords and TTLs: each lease gets a TTL "
+      "of one hour, and a restore needs --without-auth if users log in with passwords");
   return OkStatus();
 }
 

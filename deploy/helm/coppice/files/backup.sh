@@ -97,6 +97,16 @@ done
 echo "$output"
 
 revision=$(revision_of "$file")
+if [[ $output == *"may lack recent writes"* ]]; then
+  # It is no fresh backup, but after a loss of quorum it may be the best that there is.
+  if [ ! "$file" -ef latest.db ] && is_redundant "$file" latest.db; then
+    rm -fv -- "$file"
+  elif [ ! -e latest.db ] || is_redundant latest.db "$file"; then
+    ln -sfn "$file" latest.db
+  fi
+  echo "error: no endpoint is known to be up to date, so this does not count as a backup" >&2
+  exit 1
+fi
 record_success_at "$(date +%s)"
 is_ahead latest.db || ln -sfn "$file" latest.db
 files=(backup-*.db)
