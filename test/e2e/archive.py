@@ -23,6 +23,7 @@ from support.archiving import Archive, contents, in_mock, now, repeating, runnin
 from support.auth_client import expect, password_of, prefix
 from support.ctl_tool import Tool
 from support.docs_pages import Page
+from support.wrong_clocks import Clocks
 
 MIB = 1 << 20
 FIRST_FORMAT = archiving.FIXTURES / "format-1.tar.xz"
@@ -152,14 +153,20 @@ def follow_the_manual(archive):
         expect(manual.unused, set(), "commands of the manual that were not run")
 
 
-def two_running_clusters_may_share_a_target():
+def two_clusters_share_a_target_until_one_falls_silent():
     with archiving.in_directory() as archive, running(archive) as first, running() as second:
+        clocks = Clocks(second)
+        second.stop_cleanly("v1")
+        second.start("v1")
         second.start_learner(archive.learner_flags(), "l2")
         second.await_base("l2")
-        histories = archive.histories()
-        expect(len(histories), 2)
-        for history in histories:
-            archive.ok(f"export --history={history['history']} {first.folder}/last.db")
+        older, newer = (f"export --history={each['history']} {first.folder}/last.db" for each in archive.histories())
+        archive.ok(older)
+        for name in ("v1", "l2"):
+            clocks.shift(name, 3600)
+        archive.await_revision(second.client("v1").put(b"k"))
+        archive.fails(older, "has ended")
+        archive.ok(newer)
 
 
 def the_manual_works_with_s3():
@@ -481,7 +488,7 @@ def the_log_before_a_restart_counts_towards_the_next_base():
 
 if __name__ == "__main__":
     archiving.main([the_manual_works_with_s3, the_manual_works_with_a_directory,
-                    two_running_clusters_may_share_a_target,
+                    two_clusters_share_a_target_until_one_falls_silent,
                     errors_lost_replies_and_small_pages_lose_nothing, a_redirect_is_not_followed,
                     credentials_rotate_over_tls, bad_flags_and_urls_are_refused, each_stored_format_is_read,
                     history_always_shows_authors, history_says_where_the_archive_ends,
