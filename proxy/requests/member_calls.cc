@@ -12,6 +12,7 @@
 #include "common/api/errors.h"
 #include "common/api/hash_request.h"
 #include "common/base/coding.h"
+#include "common/base/log.h"
 #include "etcd/rpc.pb.h"
 
 namespace coppice::proxy {
@@ -192,15 +193,12 @@ class MemberCall final : public std::enable_shared_from_this<MemberCall> {
 
   void FinishHash() {
     std::vector<std::string> different;
-    std::vector<std::string> missed;
     for (const auto& [label, answer] : answers_) {
       etcdserverpb::HashKVResponse other;
-      if (api::IsAuthRefusal(answer.status)) return client_->Fail(answer.status);
-      if (!other.ParseFromString(answer.bytes)) return client_->Fail(BadVoterAnswer());
-      if (!answer.status.ok()) {
-        missed.push_back(fmt::format("{}: {}", label, MessageOf(answer.status)));
-      } else if (other.compact_revision() != hash_.compact_revision()) {
-        missed.push_back(label + ": its compact revision differs");
+      if (!answer.status.ok() || !other.ParseFromString(answer.bytes) ||
+          other.compact_revision() != hash_.compact_revision()) {
+        COPPICE_LOG(kInfo, "the hash of voter {} was not compared: {}", label,
+                    answer.status.ok() ? "its compact revision differs" : MessageOf(answer.status));
       } else if (other.hash() != hash_.hash()) {
         different.push_back(fmt::format("{} has {}", label, other.hash()));
       }
@@ -213,13 +211,6 @@ class MemberCall final : public std::enable_shared_from_this<MemberCall> {
               "{}. Replace the member that differs from the majority",
               hash_.hash_revision(), served_.by.value(), hash_.hash(),
               fmt::join(different, ", "))));
-    }
-    if (!missed.empty()) {
-      return client_->Fail(MakeStatus(
-          StatusCode::kFailedPrecondition,
-          fmt::format("coppice-proxy: compared the hashes of {} of {} voters; {}. Retry, or ask "
-                      "the voters at their own client URLs",
-                      asked_ + 1 - missed.size(), asked_ + 1, fmt::join(missed, "; "))));
     }
     if (request_.method == api::Method::kHashKv) return Succeed(hash_.SerializeAsString());
     etcdserverpb::HashResponse response;

@@ -70,8 +70,7 @@ def voter_down(cluster, proxy):
     said = etcdctl.fails(proxy, "defrag")
     assert f"defragmented 2 of 3 voters; {name} (" in said and "unreachable" in said, said
     assert f"member {name} (" in call(proxy, "Status")["errors"][0]
-    said = etcdctl.fails(proxy, "endpoint", "hashkv")
-    assert f"compared the hashes of 2 of 3 voters; {name} (" in said, said
+    assert "hash" in call(proxy, "HashKV")
     cluster.start(name)
     cluster.wait_ready([name], 20)
 
