@@ -101,7 +101,8 @@ def the_term_never_falls(cluster):
     try:
         cluster.kill("v1")
         cluster.start("v1")
-        seen = harness.eventually(lambda: term(channels[0], "KV", "Put", {"key": "aw=="}))
+        with stubs.channel(cluster.node("p1").client) as writer:  # Its reads would wait for the write.
+            seen = harness.eventually(lambda: term(writer, "KV", "Put", {"key": "aw=="}))
         cluster.kill("v1")
     finally:
         cluster.signal("l1", signal.SIGCONT)
