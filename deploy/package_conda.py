@@ -6,7 +6,7 @@ from collections.abc import Collection
 from pathlib import Path
 from typing import Any
 
-from package_sbom import COMPILED_IN, Library, Linkage, PackageError
+from package_sbom import COMPILED_IN, Library, Linkage, PackageError, with_embedded_data
 
 GLIBC = re.compile(r"lib(c|dl|m|pthread|resolv|rt)\.so\.\d+")
 
@@ -43,7 +43,7 @@ def find_libraries(prefix: Path, shared: Collection[Path]) -> list[Library]:
                                      Linkage.BUNDLED if files else Linkage.STATIC, files))
     if unowned:
         raise PackageError(f"no package in {prefix} owns {', '.join(map(str, sorted(unowned)))}")
-    return libraries
+    return [with_embedded_data(library) for library in libraries]
 
 
 def relocate(library: Path, prefix: Path) -> None:

@@ -53,7 +53,7 @@ LICENSES = {
     "krb5": "MIT",
     "libffi": "MIT",
     "libidn2": "LGPL-3.0-or-later OR GPL-2.0-or-later",
-    "libpsl": "MIT",
+    "libpsl": "MIT AND BSD-3-Clause",
     "libssh2": "BSD-3-Clause",
     "libtasn1-6": "LGPL-2.1-or-later",
     "libunistring": "LGPL-3.0-or-later OR GPL-2.0-or-later",
@@ -91,6 +91,14 @@ class Library:
     notices: tuple[Path, ...]  # the copyright and license texts
     linkage: Linkage
     files: tuple[Path, ...] = ()  # shared objects, named by their sonames
+
+
+def with_embedded_data(library: Library) -> Library:
+    """Adds the license of the Public Suffix List, which libpsl has built in, but its packages do not declare."""
+    if library.source != "libpsl":
+        return library
+    notice = Path(__file__).resolve().parent / "packaging" / "public-suffix-list.txt"
+    return dataclasses.replace(library, license=f"{library.license} AND MPL-2.0", notices=(*library.notices, notice))
 
 
 def output_of(*command: str | Path, cwd: Path | None = None) -> str:
@@ -133,7 +141,7 @@ def _libraries_of(files: Iterable[Path], linkage: Linkage) -> list[Library]:
         libraries.append(Library(name, version, purl, source, source_version, LICENSES[project],
                                  (Path("/usr/share/doc", name, "copyright"),), linkage,
                                  () if linkage is Linkage.STATIC else tuple(sorted(paths))))
-    return libraries
+    return [with_embedded_data(library) for library in libraries]
 
 
 def shared_objects(programs: Sequence[Path]) -> set[Path]:

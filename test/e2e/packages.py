@@ -60,12 +60,15 @@ def sboms_list_every_library(out):
         assert text == (prefix / "share" / "doc" / "coppice" / "sbom.cdx.json").read_text()
         components = json.loads(text)["components"]
         assert all(one["version"] and one["licenses"][0]["expression"] for one in components)
+        libpsl, = (one for one in components if "libpsl" in one["name"])
+        assert "MPL-2.0" in libpsl["licenses"][0]["expression"]
         sources = {fact["value"] for one in components for fact in one["properties"]}
         assert wanted <= sources, f"the SBOM lacks {wanted - sources}"
         listed = {file["name"]: file["hashes"][0]["content"]
                   for one in components for file in one.get("components", [])}
         assert listed == {str(path.relative_to(prefix)): hashlib.sha256(path.read_bytes()).hexdigest()
                           for path in prefix.glob("lib/coppice/*")}
+    assert (out / "tarball" / "share" / "doc" / "coppice" / "licenses" / "MPL-2.0").is_file()
 
 
 def lintian_finds_no_errors(out):
