@@ -8,6 +8,7 @@
 #include <utility>
 
 #include "common/io/cgroup.h"
+#include "common/process/flags/config_check.h"
 #include "common/process/flags/flags.h"
 #include "common/process/flags/memory_flags.h"
 #include "common/process/listeners.h"
@@ -32,6 +33,10 @@ void AddArchiveFlags(process::CommandLine& line, archive::TargetFlags& target,
             "Archive the log continuously to this directory, or to s3://BUCKET/PREFIX");
   target.ForEachS3Flag([&line](const std::string& name, std::string& value, const char* help) {
     line.Text("--" + name, value, help);
+  });
+  // A valid endpoint has no password, but it is only validated for an archive in S3.
+  line.Show("--archive-endpoint", [](const std::string& url) {
+    return url.find('@') == std::string::npos ? url : "***" + url.substr(url.rfind('@'));
   });
   line.Duration("--archive-interval", options.interval, "Time between two uploads of the log");
   line.Duration("--archive-base-interval", options.base_interval,
@@ -134,7 +139,7 @@ std::optional<int> ParseFlags(int argc, const char* const* argv, LearnerOptions&
   const Status tls = process::OpenTlsForUpstreams(options.flags, options.srv, options.upstream,
                                                   options.listen_peer_urls);
   if (!tls.ok()) return process::FlagError(tls);
-  return std::nullopt;
+  return process::FinishParsing(line, options.flags, options.listen_peer_urls);
 }
 
 }  // namespace coppice::learner

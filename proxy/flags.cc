@@ -9,6 +9,7 @@
 
 #include "common/api/metadata.h"
 #include "common/io/cgroup.h"
+#include "common/process/flags/config_check.h"
 #include "common/process/flags/memory_flags.h"
 #include "proxy/grpc_proxy/equivalent_commands.h"
 #include "proxy/grpc_proxy/flags.h"
@@ -118,7 +119,7 @@ std::optional<int> ParseFlags(int argc, const char* const* argv, ProxyOptions& o
   const Status tls =
       process::OpenTlsForUpstreams(options.flags, options.srv, options.upstreams, {});
   if (!tls.ok()) return process::FlagError(tls);
-  return std::nullopt;
+  return process::FinishParsing(line, options.flags, {});
 }
 
 }  // namespace coppice::proxy

@@ -21,6 +21,7 @@ coppice_library(process
           flags/peer_trust.cc tracing.cc flags/tracing_flags.cc page_logins.cc upstream_check.cc
           data_dir/rules_floor.cc data_dir/served_mark.cc flags/memory_flags.cc flags/limits_file.cc log_writers.cc
           memory_limit_watch.cc quota_time.cc worker_times.cc flags/unsupported_flags.cc srv_peers.cc
+          flags/access_flags.cc flags/config_check.cc flags/environment.cc flags/ignored_settings.cc flags/near_miss.cc
   DEPS process_signals process_values auth_tokens replica api rpc tls trace io base CLI11::CLI11 OpenSSL::Crypto yaml-cpp)
 
 coppice_test(process_test
@@ -29,7 +30,7 @@ coppice_test(process_test
           flags/command_line_test.cc flags/flag_values_test.cc
           data_dir/initial_cluster_test.cc flags/auth_flags_test.cc page_logins_test.cc
           flags/peer_trust_test.cc signals_test.cc flags/memory_flags_test.cc log_queue_test.cc
-          worker_times_test.cc srv_peers_test.cc
+          worker_times_test.cc srv_peers_test.cc flags/near_miss_test.cc
   DEPS process disk)
 
 coppice_test(limits_file_test SOURCES flags/limits_file_test.cc DEPS process)

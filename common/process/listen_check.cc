@@ -34,9 +34,8 @@ void ChooseIpStacks(CommonFlags& flags, const std::vector<api::Url>& peer_urls) 
   }
 }
 
-Status CheckListening(const CommonFlags& flags, const std::vector<api::Url>& peer_urls) {
+Status CheckDistinctListeners(const CommonFlags& flags, const std::vector<api::Url>& peer_urls) {
   const std::vector<api::Url> urls = SocketUrls(flags, peer_urls);
-  std::vector<std::unique_ptr<io::ListenSocket>> bound;
   for (const api::Url& url : urls) {
     const auto same = [&url](const api::Url& other) { return other.SameSocket(url); };
     if (std::count_if(urls.begin(), urls.end(), same) > 1) {
@@ -45,6 +44,13 @@ Status CheckListening(const CommonFlags& flags, const std::vector<api::Url>& pee
                                     "consistency, needs an address of its own",
                                     url.ToString()));
     }
+  }
+  return OkStatus();
+}
+
+Status CheckListening(const CommonFlags& flags, const std::vector<api::Url>& peer_urls) {
+  std::vector<std::unique_ptr<io::ListenSocket>> bound;
+  for (const api::Url& url : SocketUrls(flags, peer_urls)) {
     COPPICE_ASSIGN_OR_RETURN(auto socket,
                              io::ListenSocket::Open(url.Address(), flags.listen.sockets));
     bound.push_back(std::move(socket));

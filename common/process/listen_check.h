@@ -12,11 +12,14 @@ namespace coppice::process {
 // (0.0.0.0 and [::1]): a dual-stack socket would collide with it. Called before anything listens.
 void ChooseIpStacks(CommonFlags& flags, const std::vector<api::Url>& peer_urls);
 
+// Refuses an address that is given twice. It opens no socket.
+Status CheckDistinctListeners(const CommonFlags& flags, const std::vector<api::Url>& peer_urls);
+
 // Whether this process may listen on all the addresses that it was given: binds them, all at once,
 // and lets them go. Called before anything is made on disk, since log and store name the node of
 // the peer address they were made with, and who has to choose another port must find nothing in the
-// way. Listening itself may still fail, if somebody takes a port in between. An address given
-// twice, or that cannot be bound: an error that names it and says what to do. Thread: main's.
+// way. Listening itself may still fail, if somebody takes a port in between. An address that
+// cannot be bound: an error that names it and says what to do. Thread: main's.
 Status CheckListening(const CommonFlags& flags, const std::vector<api::Url>& peer_urls);
 
 }  // namespace coppice::process

@@ -46,7 +46,7 @@ TEST(ListenCheck, NamesTheAddressThatIsTakenWhicheverItIs) {
 }
 
 TEST(ListenCheck, AnAddressGivenTwiceIsNotAnotherProcess) {
-  const Status status = CheckListening(ClientsOn({"127.0.0.1", 4}), {{"127.0.0.1", 4}});
+  const Status status = CheckDistinctListeners(ClientsOn({"127.0.0.1", 4}), {{"127.0.0.1", 4}});
   EXPECT_NE(MessageOf(status).find("127.0.0.1:4"), std::string::npos) << MessageOf(status);
 }
 
@@ -55,12 +55,12 @@ TEST(ListenCheck, TwoSchemesShareAPortOnlyWithinOneFlagAndConsistency) {
   const api::Url secure{plain.host, plain.port, true};
   CommonFlags flags = ClientsOn(plain);
   flags.listen_client_urls.push_back({secure, {}});
-  EXPECT_TRUE(CheckListening(flags, {}).ok());
+  EXPECT_TRUE(CheckDistinctListeners(flags, {}).ok());
   flags.listen_client_urls.back().default_consistency.mode = ReadMode::kSerializable;
-  EXPECT_EQ(CheckListening(flags, {}).code(), StatusCode::kInvalidArgument);
+  EXPECT_EQ(CheckDistinctListeners(flags, {}).code(), StatusCode::kInvalidArgument);
   flags = ClientsOn(secure);
   flags.listen.client_http_urls = {{plain, {}}};
-  EXPECT_EQ(CheckListening(flags, {}).code(), StatusCode::kInvalidArgument);
+  EXPECT_EQ(CheckDistinctListeners(flags, {}).code(), StatusCode::kInvalidArgument);
 }
 
 }  // namespace

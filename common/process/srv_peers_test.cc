@@ -42,6 +42,8 @@ TEST_F(SrvUpstreams, PlainRecordsDoNotTurnTlsOff) {
   flags.tls.peer_is_made = true;
   EXPECT_THAT(Discover(), ::testing::HasSubstr("DNS cannot turn off"));
   records["_etcd-server-ssl._tcp.db.test"] = {{"d.db.test", 2}};
+  flags.tls = {};  // It can be opened only once.
+  flags.tls.peer_is_made = true;
   EXPECT_EQ(Discover(), "https://d.db.test:2,");
 }
 

@@ -1,9 +1,9 @@
-#include "proxy/grpc_proxy/flags.h"
-
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
 #include <cstdlib>
+
+#include "proxy/grpc_proxy/flags.h"
 
 namespace coppice::proxy {
 namespace {
@@ -64,8 +64,8 @@ TEST_F(GrpcProxyFlags, ErrorsNameTheCause) {
 }
 
 TEST_F(GrpcProxyFlags, VariablesOfOtherProgramsOnlyWarn) {
-  const auto names = {"COPPICE_NAMESPACE", "COPPICE_ENDPOINTS",   "COPPICE_KEY",
-                      "COPPICE_DATA_DIR",  "COPPICE_LISTEN_ADDR", "COPPICE_DISCOVERY_SRV"};
+  const auto names = {"COPPICE_ENDPOINTS", "COPPICE_KEY", "COPPICE_DATA_DIR", "COPPICE_LISTEN_ADDR",
+                      "COPPICE_DISCOVERY_SRV"};
   for (const char* name : names) setenv(name, "x", 1);
   EXPECT_EQ(Parse({kUpstream}), "");
   for (const char* name : names) unsetenv(name);

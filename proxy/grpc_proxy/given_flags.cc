@@ -16,11 +16,7 @@ std::string WithScheme(std::string_view address, bool tls) {
 }  // namespace
 
 std::string GivenFlags::Value(std::string_view flag) const {
-  std::string value;
-  for (const process::Setting& setting : settings_) {
-    if (setting.flag == flag) value = setting.value;
-  }
-  return value;
+  return process::LastValueOf(settings_, flag);
 }
 
 bool GivenFlags::IsOn(std::string_view flag) const {

@@ -100,15 +100,15 @@ def port_in_use(role):
 def address_given_twice():
     url = f"http://{harness.HOST}:{harness.free_port()}"
     leaves_nothing([binary("voter"), "--name=x", f"--listen-client-urls={url}",
-                    f"--listen-peer-urls={url}"], url, "given twice")
+                    f"--listen-peer-urls={url}"], url, "given twice", status=USAGE)
 
 
-def leaves_nothing(command, *words):
+def leaves_nothing(command, *words, status=REFUSED):
     """The program is refused with `words` and has made no file or folder, not even a lock."""
     with tempfile.TemporaryDirectory(prefix="coppice-e2e-") as folder:
         done = subprocess.run(command, cwd=folder, capture_output=True, text=True, timeout=15,
                               check=False, env=harness.server_environment())
-        assert done.returncode == REFUSED and all(w in done.stderr for w in words), (words, done)
+        assert done.returncode == status and all(w in done.stderr for w in words), (words, done)
         assert len(done.stderr.splitlines()) == 1, f"more than one line: {done}"
         assert os.listdir(folder) == [], f"{command}: left {os.listdir(folder)}"
 

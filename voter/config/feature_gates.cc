@@ -49,6 +49,9 @@ void FeatureGates::Add(process::CommandLine& line) {
   line.Parsed("--feature-gates", "NAME=BOOL,...",
               "InitialCorruptCheck=true: compare hashes with the other voters before serving",
               [this, &line](const std::string& list) { return ParseList(list, line.warnings()); });
+  line.Show("--feature-gates", [this](const std::string&) {
+    return fmt::format("InitialCorruptCheck={}", initial_corrupt_check());
+  });
   for (const Gate& gate : kGates) {
     if (gate.old_flag.empty()) continue;
     line.Fallback(gate.old_flag, process::BoolParser([this, &line, &gate](bool value) {

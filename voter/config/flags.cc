@@ -13,6 +13,7 @@
 #include "common/base/stray_text.h"
 #include "common/io/cgroup.h"
 #include "common/io/disk/posix_disk.h"
+#include "common/process/flags/config_check.h"
 #include "common/process/flags/flag_values.h"
 #include "common/process/flags/flags.h"
 #include "common/process/flags/memory_flags.h"
@@ -143,9 +144,30 @@ void AddFlags(process::CommandLine& line, VoterOptions& options, Raw& raw) {
   AddCorruptionFlags(line, options, raw);
   options.srv.Add(line, "--initial-cluster");
   options.attach_flags.Add(line);
+  // etcdctl's --user may have a password after a colon.
+  line.Show("--attach-user", [](const std::string& user) {
+    return user.find(':') == std::string::npos ? user : user.substr(0, user.find(':')) + ":***";
+  });
   line.Choice("--store-compression", options.store_compression, {"none", "lz4", "zstd"},
               "Compression of newly written store files");
   AddEtcdFlags(line);
+}
+
+// The first start would fail for these too, but only once it has bound its ports.
+Status CheckOtherVoters(const VoterOptions& options) {
+  const bool has_others = std::ranges::any_of(
+      options.initial_cluster, [&](const auto& each) { return each.first != options.flags.name; });
+  const bool discovers = !options.srv.domain.empty();
+  if (options.has_identity || has_others != discovers) return OkStatus();
+  if (discovers) {
+    return MakeStatus(StatusCode::kInvalidArgument,
+                      "--discovery-srv: --initial-cluster is set too; remove one");
+  }
+  // A restored directory ignores the state.
+  if (!options.joins || HasEntries(options.data_dir)) return OkStatus();
+  return MakeStatus(StatusCode::kInvalidArgument,
+                    "--initial-cluster names no other voter, and --initial-cluster-state is "
+                    "existing: add the members of the running cluster to it");
 }
 
 Status Check(VoterOptions& options, const Raw& raw) {
@@ -179,7 +201,8 @@ Status Check(VoterOptions& options, const Raw& raw) {
   options.initial_urls_given = !raw.initial_cluster.empty() || !options.advertise_peer_urls.empty();
   if (options.advertise_peer_urls.empty()) options.advertise_peer_urls = options.listen_peer_urls;
   io::PosixDisk disk;
-  return ApplyInitialFlags(raw.initial_cluster, disk, options);
+  COPPICE_RETURN_IF_ERROR(ApplyInitialFlags(raw.initial_cluster, disk, options));
+  return CheckOtherVoters(options);
 }
 
 std::vector<api::Url> PeerUrls(const VoterOptions& options) {
@@ -220,7 +243,7 @@ std::optional<int> ParseFlags(int argc, const char* const* argv, VoterOptions& o
   if (status.ok()) status = CheckRejoin(options, raw);
   if (status.ok()) status = options.attach_flags.Resolve();
   if (!status.ok()) return process::FlagError(status);
-  return std::nullopt;
+  return process::FinishParsing(line, options.flags, options.listen_peer_urls);
 }
 
 }  // namespace coppice::voter

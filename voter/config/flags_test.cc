@@ -87,11 +87,7 @@ TEST(VoterFlags, FlagsWithoutTheirEffectAreAcceptedWithAWarning) {
       {"--auto-compaction-retention=5m", "--auto-compaction-mode=revision"},
       {"--cipher-suites=TLS_RSA_WITH_RC4_128_SHA"},
       {"--client-cert-file=c.pem"},
-      {"--trusted-ca-file=ca.pem"},
-      {"--peer-client-cert-auth"},
-      {"--peer-skip-client-san-verification=false"},
-      {"--client-cert-auth", "--auto-tls", "--listen-client-urls=https://127.0.0.1:1"},
-      {"--peer-cert-allowed-cn=a", "--peer-auto-tls", "--listen-peer-urls=https://127.0.0.1:1"}};
+      {"--peer-skip-client-san-verification=false"}};
   for (const auto& line : lines) {
     const Parsed parsed(line);
     const std::string flag = line[0];
@@ -187,9 +183,9 @@ TEST(VoterFlags, AConfigurationFileTakesThePlaceOfAllElse) {
   EXPECT_EQ(parsed.options.heartbeat_interval, 50 * kMillisecond);
   EXPECT_EQ(parsed.options.flags.listen_client_urls.size(), 2U);
 
-  std::ofstream(path) << "nmae: x\n";
+  std::ofstream(path) << "owner: x\n";
   EXPECT_THAT(Parsed({flag.c_str()}).options.flags.warnings,
-              ElementsAre(HasSubstr("ETCD_DATA_DIR"), HasSubstr("nmae")));
+              ElementsAre(HasSubstr("ETCD_DATA_DIR"), HasSubstr("owner")));
   std::ofstream(path) << "name: [x\n";
   EXPECT_EQ(Parsed({flag.c_str()}).code, 2);
   std::remove(path.c_str());

@@ -129,6 +129,17 @@ Status ParseAcceptedToken(std::string_view text, auth::Settings& settings,
   return OkStatus();
 }
 
+// An unknown option has no effect, and may be a pasted secret.
+std::string WithoutUnknownOptions(const std::string& text) {
+  std::vector<std::string> parts = absl::StrSplit(text, ',');
+  std::erase_if(parts, [jwt = TrimValue(text).starts_with("jwt")](const std::string& part) {
+    const std::string name = part.substr(0, part.find('='));
+    return name != part && (!jwt || (name != "sign-method" && name != "priv-key" &&
+                                     name != "pub-key" && name != "ttl"));
+  });
+  return fmt::format("{}", fmt::join(parts, ","));
+}
+
 // As in etcd, 0 selects the default.
 std::string ParseSimpleTokenTtl(const std::string& text, Micros& ttl) {
   const std::optional<std::uint64_t> seconds = ParseNumberValue<std::uint64_t>(text);
@@ -170,6 +181,8 @@ void AddAuthFlags(CommandLine& line, auth::Settings& settings) {
         return std::string(ParseAcceptedToken(text, settings, line.warnings()).message());
       },
       "");
+  line.Show("--auth-token", WithoutUnknownOptions);
+  line.Show("--auth-token-accept", WithoutUnknownOptions);
   line.Parsed(
       "--auth-token-ttl", "SECONDS", "How long a simple token stays valid after its last use",
       [&settings](const std::string& text) {

@@ -2,7 +2,6 @@
 
 #include <fmt/format.h>
 #include <fmt/ranges.h>
-#include <unistd.h>
 
 #include <CLI/CLI.hpp>
 #include <algorithm>
@@ -13,17 +12,19 @@
 #include <utility>
 
 #include "absl/strings/ascii.h"
-#include "absl/strings/escaping.h"
+#include "common/api/duration.h"
 #include "common/base/check.h"
+#include "common/base/printable.h"
 #include "common/base/stray_text.h"
 #include "common/process/flags/config_file.h"
+#include "common/process/flags/environment.h"
 #include "common/process/flags/flag_values.h"
+#include "common/process/flags/ignored_settings.h"
 
 namespace coppice::process {
 namespace {
 
 constexpr int kUsageExit = 2;
-constexpr std::string_view kConfigFileFlag = "--config-file";
 // CLI11 reads "--flag=" as "--flag" and takes the next argument as its value. This byte, which no
 // argument can contain, stands for the empty value while CLI11 splits the arguments.
 constexpr char kEmptyValueMark = '\0';
@@ -40,12 +41,17 @@ bool TakesNanoseconds(std::string_view flag) {
   return std::ranges::count(kFlags, flag) > 0;
 }
 
-// Whether `text` is a positive number below `limit`, without a unit.
-bool IsBareNumber(std::string_view text, double limit = std::numeric_limits<double>::infinity()) {
-  const auto whole = ParseNumberValue<std::uint64_t>(text);
-  const double number =
-      whole ? static_cast<double>(*whole) : ParseNumberValue<double>(text).value_or(0);
-  return number > 0 && number < limit;
+std::string JoinUrls(const std::vector<api::Url>& urls) {
+  std::string text;
+  for (const api::Url& url : urls) text += (text.empty() ? "" : ",") + url.ToString();
+  return text;
+}
+
+// Shows the given value, or else what `current` returns once the program has filled in defaults.
+CommandLine::Rewrite GivenOr(std::function<std::string()> current) {
+  return [current = std::move(current)](const std::string& given) {
+    return given.empty() ? current() : given;
+  };
 }
 
 }  // namespace
@@ -58,6 +64,8 @@ struct CommandLine::Flag {
   Parser parse;
   std::string shown_default = {};
   std::string alias_of = {};
+  Rewrite translate = nullptr;  // of an alias
+  Rewrite show = nullptr;
   bool in_environment = true;
 
   // Numbers, sizes, durations, booleans and choices are trimmed. All other values keep their bytes.
@@ -83,6 +91,12 @@ const CommandLine::Flag* CommandLine::Find(std::string_view name) const {
   return nullptr;
 }
 
+CommandLine::Flag& CommandLine::Registered(std::string_view name) {
+  const auto found = std::ranges::find(flags_, name, &Flag::name);
+  COPPICE_CHECK(found != flags_.end(), "the flag is registered");
+  return *found;
+}
+
 CommandLine::Flag& CommandLine::Add(std::string_view name, Kind kind, std::string_view type,
                                     std::string_view help, Parser parse) {
   std::erase_if(flags_, [name](const Flag& flag) {
@@ -95,14 +109,15 @@ CommandLine::Flag& CommandLine::Add(std::string_view name, Kind kind, std::strin
 }
 
 void CommandLine::Switch(std::string_view flag, bool& out, std::string_view help) {
-  Add(flag, Kind::kSwitch, "", help, BoolParser([&out](bool value) { out = value; }));
+  Add(flag, Kind::kSwitch, "", help, BoolParser([&out](bool value) { out = value; }))
+      .shown_default = out ? "true" : "false";
 }
 
 void CommandLine::Text(std::string_view flag, std::string& out, std::string_view help) {
   Add(flag, Kind::kText, "TEXT", help, [&out](const std::string& text) {
     out = text;
     return std::string();
-  });
+  }).show = GivenOr([&out] { return out; });
 }
 
 void CommandLine::Choice(std::string_view flag, std::string& out,
@@ -129,6 +144,7 @@ void CommandLine::NumberIn(std::string_view flag, T& out, T min, T max, std::str
     if (std::is_floating_point_v<T>) return InvalidValue(text, "a number");
     return InvalidValue(text, fmt::format("an integer from {} to {}", min, max));
   });
+  Show(flag, GivenOr([&out, min] { return out < min ? "" : fmt::to_string(out); }));
 }
 template void CommandLine::NumberIn<int>(std::string_view, int&, int, int, std::string_view);
 template void CommandLine::NumberIn<std::int64_t>(std::string_view, std::int64_t&, std::int64_t,
@@ -158,6 +174,7 @@ void CommandLine::BytesIn(std::string_view flag, T& out, T min, T max, std::stri
     out = *value;
     return {};
   });
+  Show(flag, GivenOr([&out] { return out == 0 ? "" : fmt::to_string(out); }));
 }
 template void CommandLine::BytesIn<std::uint64_t>(std::string_view, std::uint64_t&, std::uint64_t,
                                                   std::uint64_t, std::string_view);
@@ -187,9 +204,16 @@ void CommandLine::Fallback(std::string_view flag, Parser parse) {
   if (Find(flag) == nullptr) Add(flag, Kind::kFallback, "", "", std::move(parse));
 }
 
-void CommandLine::Alias(std::string_view old_name, std::string_view flag) {
+void CommandLine::Alias(std::string_view old_name, std::string_view flag, Rewrite translate) {
   COPPICE_CHECK(Find(flag) != nullptr, "an alias names a registered flag");
-  if (Find(old_name) == nullptr) Add(old_name, Kind::kFallback, "", "", nullptr).alias_of = flag;
+  if (Find(old_name) != nullptr) return;
+  Flag& alias = Add(old_name, Kind::kFallback, "", "", nullptr);
+  alias.alias_of = flag;
+  alias.translate = std::move(translate);
+}
+
+void CommandLine::Show(std::string_view flag, Rewrite show) {
+  Registered(flag).show = std::move(show);
 }
 
 void CommandLine::Urls(std::string_view flag, std::vector<api::Url>& out, std::string_view help) {
@@ -199,7 +223,8 @@ void CommandLine::Urls(std::string_view flag, std::vector<api::Url>& out, std::s
     out = *std::move(urls);
     return {};
   };
-  Add(flag, Kind::kValue, "URL[,URL]", help, std::move(parse));
+  Add(flag, Kind::kValue, "URL[,URL]", help, std::move(parse)).show =
+      GivenOr([&out] { return JoinUrls(out); });
 }
 
 void CommandLine::Duration(std::string_view flag, Micros& out, std::string_view help) {
@@ -209,6 +234,7 @@ void CommandLine::Duration(std::string_view flag, Micros& out, std::string_view 
     out = *duration;
     return {};
   });
+  Show(flag, GivenOr([&out] { return out == 0 ? "0s" : api::FormatDuration(out); }));
 }
 
 void CommandLine::Version(std::string_view version) {
@@ -216,20 +242,18 @@ void CommandLine::Version(std::string_view version) {
 }
 
 void CommandLine::ExcludeFromEnvironment(std::string_view flag) {
-  const auto found = std::ranges::find(flags_, flag, &Flag::name);
-  COPPICE_CHECK(found != flags_.end(), "an excluded flag is registered");
-  found->in_environment = false;
+  Registered(flag).in_environment = false;
 }
 
+// SubstituteConfigFile consumes these flags, so the first parser only sees a key in the file
+// itself.
 void CommandLine::UseConfigFile() {
-  // SubstituteConfigFile consumes the flag, so this parser only sees a key in the file itself.
-  Parsed(
-      kConfigFileFlag, "FILE",
-      "YAML file with flag names as keys; other flags and environment variables are then ignored",
-      [this](const std::string&) {
-        warnings_.emplace_back("config-file has no effect inside a configuration file");
-        return std::string();
-      });
+  Parsed(kConfigFileFlag, "FILE",
+         "YAML file with flag names as keys, in place of other flags and environment variables",
+         [](const std::string&) { return "a file cannot include another; merge the two"; });
+  Switch(kCheckConfigFlag, only_checks_,
+         "Validate the flags and the files that they name, print the settings, and exit");
+  ExcludeFromEnvironment(kCheckConfigFlag);
 }
 
 void CommandLine::DeclareOptions() {
@@ -262,7 +286,7 @@ void CommandLine::DeclareOptions() {
 }
 
 // Rewrites Go's flag syntax into CLI11's.
-void CommandLine::AdaptArguments(std::vector<std::string>& words) {
+void CommandLine::AdaptArguments(std::vector<std::string>& words, IgnoredSettings& ignored) const {
   for (std::size_t i = 0; i < words.size(); ++i) {
     std::string& word = words[i];
     if (!word.starts_with('-')) continue;
@@ -275,18 +299,14 @@ void CommandLine::AdaptArguments(std::vector<std::string>& words) {
     const bool needs_value = flag->kind == Kind::kText || flag->kind == Kind::kValue;
     if (equals != std::string::npos || !needs_value || i + 1 == words.size()) continue;
     const std::string& value = words[++i];
-    if (const Flag* const next = Find(value.substr(0, value.find('=')))) {
-      warnings_.push_back(fmt::format(
-          "{1} has no effect: it was read as the value of {0}; write {0}= for an empty value",
-          flag->name, next->name));
-    }
+    const std::string name = value.substr(0, value.find('='));
+    if (Find(name) != nullptr) ignored.Swallowed(flag->name, name);
   }
 }
 
 // Lets CLI11's exceptions through.
 void CommandLine::ReadArguments(std::vector<std::string> words, std::vector<Setting>& settings) {
   DeclareOptions();
-  AdaptArguments(words);
   std::reverse(words.begin(), words.end());  // CLI11 reads from the back.
   app_->parse(std::move(words));
   std::map<const CLI::Option*, std::size_t> used;
@@ -298,56 +318,51 @@ void CommandLine::ReadArguments(std::vector<std::string> words, std::vector<Sett
   }
 }
 
-void CommandLine::ReadEnvironment(std::vector<Setting>& settings) {
-  for (const std::string& prefix : prefixes_) {
-    for (char** variable = environ; *variable != nullptr; ++variable) {
-      const std::string text(*variable);
-      const std::size_t end = text.find('=');
-      // As in etcd, an empty variable counts as unset.
-      if (end >= text.size() - 1) continue;
-      if (text.starts_with(std::string(kUtf8Bom) + prefix + "_")) {
-        warnings_.push_back(fmt::format(
-            "{} has no effect: its name begins with a byte order mark (BOM); save the environment "
-            "file without one",
-            absl::CHexEscape(text.substr(kUtf8Bom.size(), end - kUtf8Bom.size()))));
-      }
-      if (!text.starts_with(prefix + "_")) continue;
-      const std::string name = absl::CHexEscape(text.substr(0, end));
-      std::string flag = "--" + absl::AsciiStrToLower(name.substr(prefix.size() + 1));
-      std::replace(flag.begin(), flag.end(), '_', '-');
-      const std::string value = text.substr(end + 1);
-      const Flag* const known = Find(flag);
-      if (known != nullptr && !known->in_environment) {
-        warnings_.push_back(
-            fmt::format("{} has no effect: {} is not read from the environment", name, flag));
-        continue;
-      }
-      if (known != nullptr && known->trimmed() && TrimValue(value).empty()) continue;
-      settings.push_back({std::move(flag), value, name});
+// Leaves the settings that are known and set.
+void CommandLine::DropUnusable(std::vector<Setting>& settings, IgnoredSettings& ignored) const {
+  std::erase_if(settings, [&](const Setting& setting) {
+    ignored.MayBeEmpty(setting);
+    const Flag* const flag = Find(setting.flag);
+    const bool variable = setting.source == Setting::Source::kVariable;
+    if (setting.unset) return true;
+    if (flag == nullptr) {
+      ignored.Unknown(setting);
+      return true;
     }
-  }
+    if (variable && !flag->in_environment) {
+      ignored.NotRead(setting, fmt::format("{} is not read from the environment; give it as a "
+                                           "flag, or unset the variable",
+                                           setting.flag));
+      return true;
+    }
+    return variable && flag->trimmed() && TrimValue(setting.value).empty();
+  });
 }
 
 // If `settings` name a configuration file, replaces them with that file's.
-Status CommandLine::SubstituteConfigFile(std::vector<Setting>& settings) {
-  if (Find(kConfigFileFlag) == nullptr) return OkStatus();
+Status CommandLine::SubstituteConfigFile(std::vector<Setting>& settings, IgnoredSettings& ignored) {
   std::string path;
-  std::vector<std::string> others;
+  std::vector<Setting> others;
+  std::vector<Setting> kept;
   for (const Setting& setting : settings) {
     if (setting.flag != kConfigFileFlag) {
-      others.push_back(setting.origin);
+      (setting.flag == kCheckConfigFlag ? kept : others).push_back(setting);
     } else if (!setting.value.empty()) {
       path = setting.value;
     }
   }
   if (path.empty()) return OkStatus();
-  if (!others.empty()) {
-    warnings_.push_back(fmt::format("ignored because --config-file is set: {}; move them into {}",
-                                    fmt::join(others, ", "), path));
-  }
+  ignored.BesideFile(others, path);
   StatusOr<std::vector<Setting>> read = ReadConfigFile(path, warnings_);
   if (!read.ok()) return Annotate(read.status(), kConfigFileFlag);
   settings = *std::move(read);
+  DropUnusable(settings, ignored);
+  // A supervisor would take the check's exit for a clean stop.
+  if (!LastValueOf(settings, kCheckConfigFlag).empty()) {
+    return MakeStatus(StatusCode::kInvalidArgument,
+                      path + " has check-config; give that flag on the command line instead");
+  }
+  settings.insert(settings.end(), kept.begin(), kept.end());
   return OkStatus();
 }
 
@@ -360,17 +375,14 @@ void CommandLine::HandleStrayCharacters(Setting& setting) {
   }
 }
 
-// Maps old names to new ones, and drops settings that are unknown, overridden or lack a time unit.
+// Maps old names to new ones, and drops settings that are overridden or lack a time unit.
 // A flag that is repeated on the command line keeps its values, because --feature-gates accumulates
 // them.
-std::vector<Setting> CommandLine::Resolve(std::vector<Setting> settings) {
+std::vector<Setting> CommandLine::Resolve(std::vector<Setting> settings, IgnoredSettings& ignored) {
   std::vector<Setting> kept;
   for (Setting& setting : settings) {
     const Flag* const flag = Find(setting.flag);
-    if (flag == nullptr) {
-      warnings_.push_back(setting.origin + " is not a known setting and has no effect");
-      continue;
-    }
+    if (flag->translate) setting.value = flag->translate(setting.value);
     if (!flag->alias_of.empty()) setting.flag = flag->alias_of;
     HandleStrayCharacters(setting);
     // Less than a millisecond is a forgotten unit, but etcd starts with it.
@@ -383,12 +395,8 @@ std::vector<Setting> CommandLine::Resolve(std::vector<Setting> settings) {
     }
     std::erase_if(kept, [&](const Setting& earlier) {
       if (earlier.flag != setting.flag) return false;
-      if (earlier.origin == setting.origin) return setting.value.empty();
-      if (earlier.value != setting.value) {
-        warnings_.push_back(
-            fmt::format("{} has no effect: {} overrides it", earlier.origin, setting.origin));
-      }
-      return true;
+      ignored.Overridden(earlier, setting);
+      return earlier.origin != setting.origin || setting.value.empty();
     });
     kept.push_back(std::move(setting));
   }
@@ -417,20 +425,49 @@ std::optional<int> CommandLine::Parse(int argc, const char* const* argv) {
         MakeStatus(StatusCode::kInvalidArgument,
                    fmt::format("{}; {} --help lists the flags", what, app_->get_name())));
   };
-  std::vector<Setting> settings;
-  ReadEnvironment(settings);
+  std::vector<std::string> with_effect;
+  for (const Flag& flag : flags_) {
+    if (flag.kind != Kind::kFallback || !flag.alias_of.empty()) with_effect.push_back(flag.name);
+  }
+  IgnoredSettings ignored(std::move(with_effect), warnings_);
+  std::vector<Setting> settings = ReadEnvironment(prefixes_, ignored);
+  std::vector<std::string> words(argv + 1, argv + argc);
+  AdaptArguments(words, ignored);
   try {
-    ReadArguments(std::vector<std::string>(argv + 1, argv + argc), settings);
+    ReadArguments(std::move(words), settings);
   } catch (const CLI::Success& done) {
     return app_->exit(done);  // prints the help or the version
   } catch (const CLI::ParseError& error) {
     return usage_error(error.what());
   }
-  if (const Status read = SubstituteConfigFile(settings); !read.ok()) return FlagError(read);
-  settings_ = Resolve(std::move(settings));
+  DropUnusable(settings, ignored);
+  const Status read = SubstituteConfigFile(settings, ignored);
+  if (!read.ok()) return FlagError(read);
+  settings_ = Resolve(std::move(settings), ignored);
+  if (const Status safe = ignored.Check(settings_); !safe.ok()) return FlagError(safe);
   const std::string error = Apply(settings_);
   if (!error.empty()) return usage_error(error);
   return std::nullopt;
+}
+
+std::string CommandLine::DescribeSettings() const {
+  std::map<std::string, std::string> origins;
+  for (const Setting& setting : settings_) origins[setting.flag] = "  # " + setting.origin;
+  std::map<std::string, std::string> lines;
+  for (const Flag& flag : flags_) {
+    if (flag.kind == Kind::kFallback || flag.name == kCheckConfigFlag) continue;
+    std::string value = LastValueOf(settings_, flag.name);
+    if (value.empty() && !(flag.kind == Kind::kText && origins.contains(flag.name))) {
+      value = flag.shown_default;
+    }
+    if (flag.show) value = flag.show(value);
+    if (value.empty() && !origins.contains(flag.name)) continue;
+    lines[flag.name] =
+        fmt::format("{}: \"{}\"{}\n", flag.name.substr(2), Printable(value), origins[flag.name]);
+  }
+  std::string text;
+  for (const auto& entry : lines) text += entry.second;
+  return text;
 }
 
 CommandLine::Parser BoolParser(std::function<void(bool)> set) {

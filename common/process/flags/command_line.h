@@ -19,6 +19,7 @@ class App;
 
 namespace coppice::process {
 
+class IgnoredSettings;
 struct Setting;
 
 // HelpPlace says where the help lists a flag. Flags of equal rank stay in the order of declaration.
@@ -34,7 +35,8 @@ struct HelpPlace {
 // A flag writes to a variable that holds its default and outlives the CommandLine. The last of
 // several values wins. An empty value ("--flag=") clears a Text flag, is an error for a Switch, and
 // selects the default for all others. Whitespace around a number, a duration, a boolean or a choice
-// is dropped. A Text flag keeps it, with a warning. Thread: main's.
+// is dropped. A Text flag keeps it, with a warning. IgnoredSettings makes the exceptions for flags
+// that restrict access. Thread: main's.
 class CommandLine {
  public:
   CommandLine(std::string_view description, std::string_view program);
@@ -70,8 +72,13 @@ class CommandLine {
   void Hidden(std::string_view flag, Parser parse);
   // Like Hidden, but any other registration of the same name, earlier or later, takes precedence.
   void Fallback(std::string_view flag, Parser parse);
+  // Maps the text of a value to another.
+  using Rewrite = std::function<std::string(const std::string& value)>;
   // Makes `old_name` a hidden name of `flag`, which is already registered.
-  void Alias(std::string_view old_name, std::string_view flag);
+  void Alias(std::string_view old_name, std::string_view flag, Rewrite translate = nullptr);
+  // Sets how DescribeSettings shows `flag`, which is already registered. `show` gets the given
+  // value, or else the default in the help.
+  void Show(std::string_view flag, Rewrite show);
   void Urls(std::string_view flag, std::vector<api::Url>& out, std::string_view help);
   void Duration(std::string_view flag, Micros& out, std::string_view help);
   // "PROGRAM VERSION" is what --version prints.
@@ -84,9 +91,10 @@ class CommandLine {
   // Flags that are not given are looked for in the environment, as PREFIX_DATA_DIR for --data-dir;
   // of several prefixes the last counts.
   void UseEnvironment(std::vector<std::string> prefixes) { prefixes_ = std::move(prefixes); }
-  // A variable for `flag`, which is already registered, then only causes a warning.
+  // A variable for `flag`, which is already registered, then has no effect.
   void ExcludeFromEnvironment(std::string_view flag);
-  // Adds --config-file. As in etcd, the file replaces all other flags and the environment.
+  // Adds --config-file and --check-config. As in etcd, the file replaces all other flags and the
+  // environment.
   void UseConfigFile();
 
   // Empty: go on. Otherwise the program's exit code: 0 after --help or --version, 2 after one line
@@ -96,6 +104,11 @@ class CommandLine {
   std::vector<std::string>& warnings() { return warnings_; }
   // After Parse: the values that were given, from all sources, under their flags' current names.
   const std::vector<Setting>& settings() const { return settings_; }
+  // After Parse: whether --check-config was given.
+  bool only_checks() const { return only_checks_; }
+  // After Parse: a line of YAML for each flag that has a value, with its origin if it was given.
+  // Fallbacks are left out, because they have no effect and may hold credentials.
+  std::string DescribeSettings() const;
 
  private:
   enum class Kind : std::uint8_t { kSwitch, kText, kValue, kHidden, kFallback };
@@ -104,14 +117,15 @@ class CommandLine {
   Flag& Add(std::string_view name, Kind kind, std::string_view type, std::string_view help,
             Parser parse);
   const Flag* Find(std::string_view name) const;
+  Flag& Registered(std::string_view name);
 
   void DeclareOptions();
-  void AdaptArguments(std::vector<std::string>& words);
+  void AdaptArguments(std::vector<std::string>& words, IgnoredSettings& ignored) const;
   void ReadArguments(std::vector<std::string> words, std::vector<Setting>& settings);
-  void ReadEnvironment(std::vector<Setting>& settings);
+  void DropUnusable(std::vector<Setting>& settings, IgnoredSettings& ignored) const;
   void HandleStrayCharacters(Setting& setting);
-  Status SubstituteConfigFile(std::vector<Setting>& settings);
-  std::vector<Setting> Resolve(std::vector<Setting> settings);
+  Status SubstituteConfigFile(std::vector<Setting>& settings, IgnoredSettings& ignored);
+  std::vector<Setting> Resolve(std::vector<Setting> settings, IgnoredSettings& ignored);
   std::string Apply(const std::vector<Setting>& settings) const;
 
   const std::unique_ptr<CLI::App> app_;
@@ -121,6 +135,7 @@ class CommandLine {
   std::vector<std::string> prefixes_;
   std::vector<std::string> warnings_;
   std::vector<Setting> settings_;
+  bool only_checks_ = false;
 };
 
 // Returns a parser that passes a boolean value to `set`.

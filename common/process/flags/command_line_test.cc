@@ -44,12 +44,12 @@ struct TestProgram {
 };
 
 TEST(CommandLine, EmptyValueDoesNotConsumeTheNextArgument) {
-  for (const char* empty : {"--peer-trusted-ca-file=", "-name=", "--threads=", "--client-crl-file=",
+  for (const char* empty : {"--peer-key-file=", "-name=", "--threads=", "--cipher-suites=",
                             "--listen-metrics-urls=", "--shutdown-delay=", "--config-file="}) {
     TestProgram program;
     EXPECT_EQ(program.Parse({empty, "--trusted-ca-file=ca.crt", empty}), "");
     EXPECT_EQ(program.flags.tls.client.trusted_ca_file, "ca.crt") << empty;
-    EXPECT_EQ(program.flags.tls.client.crl_file, "");
+    EXPECT_EQ(program.flags.tls.peer.key_file, "");
   }
 }
 
@@ -101,9 +101,9 @@ TEST(CommandLine, EmptyBooleanIsRefused) {
 
 TEST(CommandLine, FlagReadAsAValueProducesAWarning) {
   TestProgram program;
-  ASSERT_EQ(program.Parse({"--name", "-debug", "--key-file", "--trusted-ca-file=ca"}), "");
+  ASSERT_EQ(program.Parse({"--name", "-debug", "--key-file", "--threads=2"}), "");
   EXPECT_EQ(program.flags.name, "-debug");
-  EXPECT_THAT(program.line.warnings(), ElementsAre(HasSubstr("--trusted-ca-file has no effect")));
+  EXPECT_THAT(program.line.warnings(), ElementsAre(HasSubstr("--threads has no effect")));
 }
 
 TEST(CommandLine, RegisteredFlagOverridesAFallbackInEitherOrder) {
@@ -186,14 +186,10 @@ TEST(ConfigFile, AcceptsCommonSpellings) {
 }
 
 TEST(ConfigFile, IgnoredContentProducesAWarning) {
-  const std::pair<const char*, const char*> cases[] = {
-      {"# name: a\n", "is empty"},
-      {"extra: {a: [b]}\n", "extra"},
-      {"version: 3\n", "version"},
-      {"peer-transport-security: {ca-file: x}\n", "peer-transport-security.ca-file"},
-      {"name: a\nname: b\n", "overrides"},
-      {"name: a\n---\nthreads: 1\n", "from line 3"},
-      {" name: a\nthreads: 1\n", "from line 2"}};
+  const std::pair<const char*, const char*> cases[] = {{"# name: a\n", "is empty"},
+                                                       {"extra: {a: [b]}\n", "extra"},
+                                                       {"version: 3\n", "version"},
+                                                       {"name: a\nname: b\n", "overrides"}};
   for (const auto& [yaml, warning] : cases) {
     TestProgram program;
     EXPECT_EQ(program.ParseFile(yaml), "");
@@ -212,6 +208,10 @@ TEST(ConfigFile, ErrorsNameTheCause) {
       {"client-transport-security: true\n", "key: value"},
       {"\u00a0trusted-ca-file: x\n", "invalid key"},
       {"name: 'a\nclient-cert-auth: true\n", "invalid YAML"},
+      {"name: a\n---\nthreads: 1\n", ":3: a second YAML document"},
+      {" name: a\nthreads: 1\n", ":2: a second YAML document"},
+      {"config-file: other.yml\n", "cannot include another"},
+      {"check-config: true\n", "on the command line"},
       {"&a {<<: [*a, *a]}", "circular"}};
   for (const auto& [yaml, error] : cases) {
     EXPECT_THAT(TestProgram().ParseFile(yaml), HasSubstr(error)) << yaml;

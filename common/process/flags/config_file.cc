@@ -15,6 +15,7 @@
 #include "absl/strings/ascii.h"
 #include "absl/strings/escaping.h"
 #include "common/io/settings_file.h"
+#include "common/process/flags/access_flags.h"
 
 namespace coppice::process {
 namespace {
@@ -49,6 +50,15 @@ std::optional<std::string> FindYamlName(std::span<const YamlName> table, std::st
   return std::nullopt;
 }
 
+// Whether `mapping` looks like a security section, or like the settings around one.
+bool HasAccessKeys(const YAML::Node& mapping) {
+  return std::any_of(mapping.begin(), mapping.end(), [](const auto& item) {
+    const std::string key = absl::AsciiStrToLower(item.first.Scalar());
+    return std::ranges::count(kSecuritySections, key) > 0 ||
+           RestrictsAccess("--" + key, item.second.Scalar());
+  });
+}
+
 // ConfigReader flattens a YAML mapping into settings.
 class ConfigReader {
  public:
@@ -57,11 +67,17 @@ class ConfigReader {
   StatusOr<std::vector<Setting>> Read(const YAML::Node& root) && {
     Section top{"", "--", {}};
     COPPICE_RETURN_IF_ERROR(AddMapping(root, top));
+    // A key of the user's own may hold an anchor that is used elsewhere.
+    for (const auto& [index, mapping] : held_) {
+      const auto same = [&held = mapping](const YAML::Node& other) { return other.is(held); };
+      if (std::ranges::any_of(read_, same)) continue;
+      settings_[index].concerns_access |= HasAccessKeys(mapping);
+    }
     return std::move(settings_);
   }
 
  private:
-  static constexpr int kMappingsMax = 100;  // An anchor can be merged into itself.
+  static constexpr std::size_t kMappingsMax = 100;  // An anchor can be merged into itself.
 
   struct Section {
     std::string key_prefix;
@@ -79,7 +95,10 @@ class ConfigReader {
   Status AddMapping(const YAML::Node& mapping, Section& section) {
     if (mapping.IsNull()) return OkStatus();
     if (!mapping.IsMap()) return ErrorAt(mapping, "expected YAML of the form \"key: value\"");
-    if (++mappings_ > kMappingsMax) return ErrorAt(mapping, "circular or too many merge keys (<<)");
+    read_.push_back(mapping);
+    if (read_.size() > kMappingsMax) {
+      return ErrorAt(mapping, "circular or too many merge keys (<<)");
+    }
     const std::set<std::string> overridden = section.seen;
     std::vector<YAML::Node> merges;
     for (const auto& item : mapping) {
@@ -107,17 +126,21 @@ class ConfigReader {
                                         "ASCII spaces and hyphens",
                                         key));
     }
-    // An empty string selects the default, except that an empty auth-token turns logins off.
-    const bool empty = value.IsScalar() && value.Scalar().empty();
-    const bool keep_empty = empty && name == "auth-token";
-    if (value.IsNull() || (empty && !keep_empty)) return OkStatus();
+    const bool empty_string = value.IsScalar() && value.Scalar().empty();
     if (const auto prefix = FindYamlName(kYamlSections, name)) {
       Section inner{name + ".", *prefix, {}};
-      return AddMapping(value, inner);
+      return empty_string ? OkStatus() : AddMapping(value, inner);
     }
-    Setting setting{FindYamlName(kIrregularYamlKeys, name).value_or(section.flag_prefix + key),
-                    value.Scalar(), fmt::format("{} ({}:{})", name, path_, place.Mark().line + 1),
-                    value.IsMap()};
+    const bool in_section = section.key_prefix.ends_with("-transport-security.");
+    Setting setting{
+        .flag = FindYamlName(kIrregularYamlKeys, name).value_or(section.flag_prefix + key),
+        .value = value.Scalar(),
+        .origin = fmt::format("{} ({}:{})", name, path_, place.Mark().line + 1),
+        .source = Setting::Source::kFile,
+        .nested = value.IsMap(),
+        .in_section = in_section,
+        .concerns_access = in_section};
+    if (value.IsMap()) held_.emplace_back(settings_.size(), value);
     if (value.IsSequence()) {
       for (const auto& each : value) {
         setting.nested |= each.IsMap() || each.IsSequence();
@@ -125,15 +148,17 @@ class ConfigReader {
         setting.value += each.Scalar();
       }
     }
-    if (setting.nested || keep_empty || !setting.value.empty()) {
-      settings_.push_back(std::move(setting));
-    }
+    // An empty string selects the default, except that an empty auth-token turns logins off.
+    setting.unset =
+        !setting.nested && setting.value.empty() && !(empty_string && name == "auth-token");
+    settings_.push_back(std::move(setting));
     return OkStatus();
   }
 
   const std::string path_;
   std::vector<Setting> settings_;
-  int mappings_ = 0;
+  std::vector<YAML::Node> read_;                          // the mappings whose keys became settings
+  std::vector<std::pair<std::size_t, YAML::Node>> held_;  // the others, by index in settings_
 };
 
 // FirstScalar records the line of the first scalar that a parser reports.
@@ -173,6 +198,21 @@ int SecondDocumentLine(const std::string& text) {
 
 }  // namespace
 
+std::string LastValueOf(const std::vector<Setting>& settings, std::string_view flag) {
+  const auto found = std::find_if(settings.rbegin(), settings.rend(),
+                                  [flag](const Setting& setting) { return setting.flag == flag; });
+  return found == settings.rend() ? "" : found->value;
+}
+
+std::string YamlKeyOf(std::string_view flag, bool in_section) {
+  if (!in_section) return std::string(flag.substr(2));
+  for (const auto& [key, irregular] : kIrregularYamlKeys) {
+    if (irregular == flag) return std::string(key.substr(key.rfind('.') + 1));
+  }
+  constexpr std::string_view kPeer = "--peer-";
+  return std::string(flag.substr(flag.starts_with(kPeer) ? kPeer.size() : 2));
+}
+
 StatusOr<std::vector<Setting>> ReadConfigFile(const std::string& path,
                                               std::vector<std::string>& warnings) {
   COPPICE_ASSIGN_OR_RETURN(std::string text, io::ReadSettingsFile(path));
@@ -188,9 +228,10 @@ StatusOr<std::vector<Setting>> ReadConfigFile(const std::string& path,
     const YAML::Node root = YAML::Load(text);
     if (root.IsNull()) warnings.push_back(path + " is empty; all settings have their defaults");
     if (const int line = SecondDocumentLine(text); line != 0) {
-      warnings.push_back(
-          fmt::format("{} is ignored from line {} on: only the first YAML document is read; check "
-                      "for \"---\" or an indented first key",
+      return MakeStatus(
+          StatusCode::kInvalidArgument,
+          fmt::format("{}:{}: a second YAML document begins here, and would be "
+                      "ignored; remove the \"---\", or the indentation of the first key",
                       path, line));
     }
     return ConfigReader(path).Read(root);

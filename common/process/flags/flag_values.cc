@@ -120,6 +120,26 @@ std::vector<std::string> SplitListValue(std::string_view text) {
   return items;
 }
 
+bool IsBareNumber(std::string_view text, double limit) {
+  const auto whole = ParseNumberValue<std::uint64_t>(text);
+  const double number =
+      whole ? static_cast<double>(*whole) : ParseNumberValue<double>(text).value_or(0);
+  return number > 0 && number < limit;
+}
+
+bool SameFlagValue(std::string_view known, std::string_view given) {
+  if (const auto number = ParseNumberValue<std::int64_t>(known)) {
+    return number == ParseNumberValue<std::int64_t>(given);
+  }
+  if (const auto duration = ParseDurationOrNanos(known)) {
+    return duration == ParseDurationOrNanos(given);
+  }
+  if (const auto boolean = ParseBoolValue(known)) {
+    return boolean == ParseBoolValue(given);
+  }
+  return SplitListValue(known) == SplitListValue(given);
+}
+
 std::string InvalidValue(std::string_view value, std::string_view expected) {
   return fmt::format("\"{}\" is not {}{}", absl::CHexEscape(ToAbsl(value)), expected,
                      StrayCharactersHint("it", TrimValue(value)));

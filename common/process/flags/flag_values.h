@@ -1,5 +1,6 @@
 #pragma once
 
+#include <limits>
 #include <optional>
 #include <string>
 #include <string_view>
@@ -31,8 +32,14 @@ std::optional<T> ParseSizeValue(std::string_view text);
 // Accepts a Go duration, or an integer number of nanoseconds as in etcd's configuration files.
 std::optional<Micros> ParseDurationOrNanos(std::string_view text);
 
+// Whether `text` is a positive number below `limit`, without a unit.
+bool IsBareNumber(std::string_view text, double limit = std::numeric_limits<double>::infinity());
+
 // Splits at commas, trims the items and drops empty ones.
 std::vector<std::string> SplitListValue(std::string_view text);
+
+// Compares by meaning, so that "False" equals "false", 20000000000 equals "20s", and "a, b" "a,b".
+bool SameFlagValue(std::string_view known, std::string_view given);
 
 // Returns the error text `"VALUE" is not EXPECTED`, and names a stray character such as a BOM.
 std::string InvalidValue(std::string_view value, std::string_view expected);

@@ -106,6 +106,7 @@ void AddRequestLimit(CommandLine& line, std::string_view flag, T& out, std::uint
     return {};
   };
   line.Parsed(flag, is_size ? "SIZE" : "NUMBER", help, parse, std::to_string(out));
+  line.Show(flag, [&out](const std::string&) { return std::to_string(out); });
 }
 
 void AddPeerSecretFlags(CommandLine& line, CommonFlags& flags) {
@@ -245,6 +246,10 @@ void AddListenUrls(CommandLine& line, std::string_view flag, std::vector<api::Li
     return {};
   };
   line.Parsed(flag, "URL[?consistency=..&namespace=..&..][,URL]", help, parse, Join(defaults));
+  // A proxy's --listen-addr replaces the default.
+  line.Show(flag, [&out, standard = Join(defaults)](const std::string& given) {
+    return given == standard && out.size() == 1 ? out.front().url.ToString() : given;
+  });
 }
 
 std::string ParseNetworks(const std::string& text, std::vector<load::Network>& out) {
@@ -400,6 +405,7 @@ Status OpenTls(CommonFlags& flags, const std::vector<api::Url>& peers) {
   COPPICE_RETURN_IF_ERROR(
       api::CheckAdvertisedUrls(flags.advertise_client_urls, flags.listen_client_urls));
   COPPICE_RETURN_IF_ERROR(flags.tls.Open(clients, peers, flags.warnings));
+  COPPICE_RETURN_IF_ERROR(CheckPeerCa(flags));
   WarnOfSharedCa(flags, flags.warnings);
   return CheckSecretTransition(flags, flags.warnings);
 }

@@ -48,6 +48,17 @@ bool IsPeerPortUnprotected(const CommonFlags& flags,
          !std::all_of(listen_peer_urls.begin(), listen_peer_urls.end(), IsReachableOnlyLocally);
 }
 
+Status CheckPeerCa(const CommonFlags& flags) {
+  if (!flags.tls.peers_are_certified() || VerifiesPeerCertificates(flags) ||
+      RequiresPeerSecret(flags)) {
+    return OkStatus();
+  }
+  return MakeStatus(StatusCode::kInvalidArgument,
+                    "peer TLS needs --peer-trusted-ca-file, or any certificate from a CA of the "
+                    "system would give full access. To use those CAs, set --peer-cert-allowed-cn "
+                    "or --peer-cert-allowed-hostname, or require a --peer-secret-file");
+}
+
 void WarnOfSharedCa(const CommonFlags& flags, std::vector<std::string>& warnings) {
   const TlsFlags& tls = flags.tls;
   if (!tls.peers_are_certified() || tls.client_filter == nullptr || RequiresPeerSecret(flags) ||

@@ -21,6 +21,9 @@ bool AuthenticatesPeers(const CommonFlags& flags);
 // Returns whether other hosts can use the peer port without such a proof.
 bool IsPeerPortUnprotected(const CommonFlags& flags, const std::vector<api::Url>& listen_peer_urls);
 
+// Refuses peer TLS that would admit any certificate from a CA of the system.
+Status CheckPeerCa(const CommonFlags& flags);
+
 // Appends a warning if a client's certificate is enough to be admitted as a peer.
 void WarnOfSharedCa(const CommonFlags& flags, std::vector<std::string>& warnings);
 

@@ -1,6 +1,7 @@
 #include "common/process/flags/tls_flags.h"
 
 #include <fmt/format.h>
+#include <fmt/ranges.h>
 
 #include <algorithm>
 #include <string_view>
@@ -44,8 +45,8 @@ Status Bad(const std::string& what) {
   return MakeStatus(StatusCode::kInvalidArgument, what);
 }
 
-// Returns the given flags that restrict who may connect.
-std::vector<std::string_view> AccessFlags(const tls::Options& options, bool peer) {
+// Fails if any flag restricts who may connect. `why` says why it could not, and gives the remedy.
+Status RefuseAccessFlags(const tls::Options& options, bool peer, std::string_view why) {
   std::vector<std::string_view> flags;
   const auto add = [&](bool given, std::string_view client_flag, std::string_view peer_flag) {
     if (given) flags.push_back(peer ? peer_flag : client_flag);
@@ -56,20 +57,19 @@ std::vector<std::string_view> AccessFlags(const tls::Options& options, bool peer
   add(!options.allowed_names.empty(), "--client-cert-allowed-cn", "--peer-cert-allowed-cn");
   add(!options.allowed_hosts.empty(), "--client-cert-allowed-hostname",
       "--peer-cert-allowed-hostname");
-  return flags;
+  if (flags.empty()) return OkStatus();
+  return Bad(fmt::format("{} would restrict nothing: {}, or remove {}", fmt::join(flags, ", "), why,
+                         flags.size() == 1 ? "that flag" : "those flags"));
 }
 
-void WarnUnused(const std::vector<std::string_view>& flags, std::string_view why,
-                std::vector<std::string>& warnings) {
-  for (const std::string_view flag : flags) {
-    warnings.push_back(fmt::format("{} has no effect: {}", flag, why));
-  }
+void WarnUnused(std::string_view flag, std::string_view why, std::vector<std::string>& warnings) {
+  warnings.push_back(fmt::format("{} has no effect: {}", flag, why));
 }
 
 void AddUnusedTlsFlags(CommandLine& line) {
   for (const char* flag : {"--client-cert-file", "--client-key-file"}) {
     line.Fallback(flag, [&line, flag](const std::string&) {
-      WarnUnused({flag}, "nodes never connect to client URLs", line.warnings());
+      WarnUnused(flag, "nodes never connect to client URLs", line.warnings());
       return std::string();
     });
   }
@@ -78,7 +78,7 @@ void AddUnusedTlsFlags(CommandLine& line) {
        {"--peer-skip-client-san-verification", "--skip-client-san-verification"}) {
     line.Fallback(flag, BoolParser([&line, flag](bool skip) {
                     if (skip) return;
-                    WarnUnused({flag}, "source addresses are never checked against certificates",
+                    WarnUnused(flag, "source addresses are never checked against certificates",
                                line.warnings());
                   }));
   }
@@ -171,8 +171,8 @@ Status TlsFlags::OpenClient(const std::vector<api::Url>& clients,
     if (client_is_made || !client.cert_file.empty()) {
       warnings.emplace_back("client traffic is not encrypted: no client URL uses https://");
     }
-    WarnUnused(AccessFlags(client, /*peer=*/false), "no client URL uses https://", warnings);
-    return OkStatus();
+    return RefuseAccessFlags(client, /*peer=*/false,
+                             "no client URL uses TLS; change --listen-client-urls to https://");
   }
   if (client_is_made && client.cert_file.empty()) {
     client.self_signed_for = Hosts(clients);
@@ -181,14 +181,20 @@ Status TlsFlags::OpenClient(const std::vector<api::Url>& clients,
     return Bad(
         fmt::format("{} needs --cert-file and --key-file, or --auto-tls", encrypted->ToString()));
   } else if (client_is_made) {
-    WarnUnused({"--auto-tls"}, "--cert-file is set", warnings);
+    WarnUnused("--auto-tls", "--cert-file is set", warnings);
   }
   if (!client.self_signed_for.empty()) {
-    WarnUnused(AccessFlags(client, /*peer=*/false),
-               "--auto-tls accepts every client; use --cert-file and --key-file", warnings);
+    COPPICE_RETURN_IF_ERROR(RefuseAccessFlags(
+        client, /*peer=*/false, "--auto-tls accepts every client; use --cert-file and --key-file"));
   } else if (!client.clients_need_certificate && client.trusted_ca_file.empty()) {
-    WarnUnused(AccessFlags(client, /*peer=*/false),
-               "clients are not asked for a certificate; set --trusted-ca-file", warnings);
+    COPPICE_RETURN_IF_ERROR(RefuseAccessFlags(
+        client, /*peer=*/false, "clients are not asked for a certificate; set --trusted-ca-file"));
+  } else if (client.trusted_ca_file.empty() && client.allowed_names.empty() &&
+             client.allowed_hosts.empty()) {
+    return Bad(
+        "--client-cert-auth needs --trusted-ca-file, or any certificate from a CA of the system "
+        "would be admitted. To use those CAs, set --client-cert-allowed-cn or "
+        "--client-cert-allowed-hostname");
   }
   // As in etcd, --trusted-ca-file alone requires certificates but does not make them name users.
   client.reports_peer_name = client.clients_need_certificate;
@@ -206,8 +212,8 @@ Status TlsFlags::OpenPeer(const std::vector<api::Url>& peers, std::vector<std::s
     if (peer_is_made || !peer.cert_file.empty()) {
       warnings.emplace_back("peer traffic is not encrypted: no peer URL uses https://");
     }
-    WarnUnused(AccessFlags(peer, /*peer=*/true), "no peer URL uses https://", warnings);
-    return OkStatus();
+    return RefuseAccessFlags(peer, /*peer=*/true,
+                             "no peer URL uses TLS; change the peer URLs to https://");
   }
   const auto plain = std::find_if_not(peers.begin(), peers.end(), is_encrypted);
   if (!peer_urls_are_plain && plain != peers.end()) {
@@ -216,18 +222,18 @@ Status TlsFlags::OpenPeer(const std::vector<api::Url>& peers, std::vector<std::s
                     encrypted->ToString(), plain->ToString()));
   }
   if (peer_is_made && peer.cert_file.empty()) {
-    WarnUnused(AccessFlags(peer, /*peer=*/true),
-               "--peer-auto-tls accepts every peer; use --peer-cert-file and --peer-key-file",
-               warnings);
+    COPPICE_RETURN_IF_ERROR(RefuseAccessFlags(
+        peer, /*peer=*/true,
+        "--peer-auto-tls accepts every peer; use --peer-cert-file and --peer-key-file"));
     peer.self_signed_for = Hosts(peers);
     peer.self_signed_days = made_for_years * kDaysOfAYear;
   } else if (peer.cert_file.empty() || peer.key_file.empty()) {
     return Bad(fmt::format("{} needs --peer-cert-file and --peer-key-file, or --peer-auto-tls",
                            peer_urls_are_plain ? "--peer-tls-optional" : encrypted->ToString()));
   } else {
-    if (peer_is_made) WarnUnused({"--peer-auto-tls"}, "--peer-cert-file is set", warnings);
+    if (peer_is_made) WarnUnused("--peer-auto-tls", "--peer-cert-file is set", warnings);
     if (peer_auth_declined) {
-      WarnUnused({"--peer-client-cert-auth=false"}, "peers always need a certificate", warnings);
+      WarnUnused("--peer-client-cert-auth=false", "peers always need a certificate", warnings);
     }
     peer_is_made = false;
   }

@@ -35,7 +35,8 @@ struct TlsFlags {
 
   void Add(CommandLine& line);
   // Reads the files. `clients` are the addresses that clients are served at, `peers` all that are
-  // known of voters and learners, this one's included. Appends to `warnings` what has no effect.
+  // known of voters and learners, this one's included. A flag without effect is an error if it
+  // restricts access, and is otherwise appended to `warnings`.
   Status Open(const std::vector<api::Url>& clients, const std::vector<api::Url>& peers,
               std::vector<std::string>& warnings);
 

@@ -9,20 +9,6 @@
 namespace coppice::process {
 namespace {
 
-// Compares by meaning, so that "False" equals "false" and 20000000000 equals "20s".
-bool SameFlagValue(std::string_view known, std::string_view given) {
-  if (const auto number = ParseNumberValue<std::int64_t>(known)) {
-    return number == ParseNumberValue<std::int64_t>(given);
-  }
-  if (const auto duration = ParseDurationOrNanos(known)) {
-    return duration == ParseDurationOrNanos(given);
-  }
-  if (const auto boolean = ParseBoolValue(known)) {
-    return boolean == ParseBoolValue(given);
-  }
-  return known == TrimValue(given);
-}
-
 bool IsHarmless(const UnsupportedFlag& flag, std::string_view value) {
   const std::vector<std::string> harmless = SplitListValue(flag.harmless);
   return std::any_of(harmless.begin(), harmless.end(),

@@ -1,0 +1,19 @@
+#pragma once
+
+#include <optional>
+#include <vector>
+
+#include "common/api/urls.h"
+#include "common/process/flags/command_line.h"
+#include "common/process/flags/flags.h"
+
+namespace coppice::process {
+
+// The last step of every server's ParseFlags. It checks the listeners against each other, and
+// returns the exit code if they conflict. With --check-config, it prints the settings and warnings
+// and returns 0. That flag is read nowhere else, so a check and a start validate the same things.
+// Empty: start the server. Thread: main's.
+std::optional<int> FinishParsing(const CommandLine& line, const CommonFlags& flags,
+                                 const std::vector<api::Url>& listen_peer_urls);
+
+}  // namespace coppice::process
