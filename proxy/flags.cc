@@ -101,6 +101,7 @@ std::optional<int> ParseFlags(int argc, const char* const* argv, ProxyOptions& o
       !enclosed.ok()) {
     return process::FlagError(enclosed);
   }
+  if (as_grpc_proxy || HasGrpcProxyAddress(given)) IgnoreStreamLimit(given, line, options);
   options.flags.warnings = std::move(line.warnings());
   options.election_timeout = std::max(election_ms * kMillisecond, kSecond);
   for (const api::Url& url : options.upstreams) {

@@ -10,12 +10,12 @@
 
 #include "absl/strings/ascii.h"
 #include "absl/strings/str_replace.h"
+#include "common/process/flags/flag_values.h"
 #include "proxy/grpc_proxy/flags.h"
 
 namespace coppice::proxy {
 namespace {
 
-constexpr std::string_view kGrpcProxyListenAddr = "127.0.0.1:23790";
 constexpr std::string_view kEtcdCredentials[] = {"cacert", "cert", "key"};
 
 bool IsAlnumOr(char c, std::string_view marks) {
@@ -48,6 +48,18 @@ std::string UrlList(const std::vector<api::Url>& urls) {
   return fmt::format("{}", fmt::join(texts, ","));
 }
 
+// grpc-proxy lets a namespace's clients compact, and an attached cluster may have no other
+// listener.
+std::string AllowingCompaction(const GivenFlags& given, const std::string& listeners) {
+  std::vector<std::string> urls = process::SplitListValue(listeners);
+  for (std::string& url : urls) {
+    const auto has = [&url](std::string_view text) { return url.find(text) != std::string::npos; };
+    if (has("compaction=") || !(given.Has("--namespace") || has("namespace="))) continue;
+    url += has("?") ? "&compaction=allow" : "?compaction=allow";
+  }
+  return fmt::format("{}", fmt::join(urls, ","));
+}
+
 using FlagPatterns = std::initializer_list<std::string_view>;
 
 // A pattern that ends in '-' matches all flags that begin with it.
@@ -65,35 +77,55 @@ std::string CarriedFlags(const GivenFlags& given, FlagPatterns except,
     const std::string& flag = setting.flag;
     if (setting.value.empty() || IsIgnoredGrpcProxyFlag(flag) || MatchesAny(flag, except) ||
         MatchesAny(flag, and_except) ||
-        MatchesAny(flag, {"--endpoints", "--cacert", "--cert", "--key", "--config-file"})) {
+        MatchesAny(flag, {"--endpoints", "--cacert", "--cert", "--key", "--config-file",
+                          "--check-config", "--listen-addr"})) {
       continue;
     }
-    out += ShellFlag(flag, setting.value);
+    const bool listeners = MatchesAny(flag, {"--listen-client-", "--listen-proxy-protocol-urls"});
+    out += ShellFlag(flag, listeners ? AllowingCompaction(given, setting.value) : setting.value);
   }
   return out;
 }
 
+// The attached voter's peer port is a socket file, without TLS.
+std::string FlagsWithoutPeerTls(const GivenFlags& given, FlagPatterns except,
+                                FlagPatterns and_except = {}) {
+  std::vector<process::Setting> settings = given.settings();
+  std::erase_if(settings, [](const process::Setting& setting) {
+    return MatchesAny(setting.flag, {"--peer-"}) &&
+           setting.flag.find("secret") == std::string::npos;
+  });
+  return CarriedFlags(GivenFlags(settings), except, and_except);
+}
+
 // Those that a voter has too, with the same name and meaning.
 std::string VoterFlags(const GivenFlags& given, FlagPatterns except = {}) {
-  std::string out = CarriedFlags(
-      given, except,
-      {"--advertise-client-url", "--connections-per-thread", "--discovery-srv",
-       "--discovery-srv-name", "--listen-addr", "--listen-cipher-suites", "--metrics-addr",
-       "--namespace", "--resolver-", "--upstream", "--watch-buffer-bytes"});
+  std::string out =
+      FlagsWithoutPeerTls(given, except,
+                          {"--advertise-client-url", "--connections-per-thread", "--discovery-srv",
+                           "--discovery-srv-name", "--listen-cipher-suites", "--metrics-addr",
+                           "--namespace", "--resolver-", "--upstream", "--watch-buffer-bytes"});
   if (given.Has("--data-dir")) out += ShellFlag("--data-dir", given.Value("--data-dir"));
   return out;
 }
 
-bool HasListener(const GivenFlags& given) {
-  return given.Has("--listen-addr") || given.Has("--listen-client-urls");
-}
-
 // Clients expect the proxy at grpc-proxy's default address, which is not Coppice's.
-std::string DefaultListener(const GivenFlags& given) {
-  return HasListener(given) ? "" : ShellFlag("--listen-addr", std::string(kGrpcProxyListenAddr));
+std::string ListenAddr(const GivenFlags& given) {
+  return given.Has("--listen-addr") ? given.Value("--listen-addr") : "127.0.0.1:23790";
 }
 
-std::string InCluster(const GivenFlags& given, const std::vector<api::Url>& endpoints) {
+// Returns a proxy's flag for `listener`, unless CarriedFlags has one.
+std::string ProxyListener(const GivenFlags& given, const api::Url& listener) {
+  if (given.Has("--listen-client-urls")) return "";
+  // --listen-addr takes no options.
+  if (given.Has("--namespace")) {
+    return ShellFlag("--listen-client-urls", AllowingCompaction(given, listener.ToString()));
+  }
+  return ShellFlag("--listen-addr", ListenAddr(given));
+}
+
+std::string InCluster(const GivenFlags& given, const std::vector<api::Url>& endpoints,
+                      const api::Url& listener) {
   const bool has_peer_tls = given.Has("--peer-cert-file") || given.IsOn("--peer-auto-tls");
   const bool tls = has_peer_tls || std::ranges::any_of(endpoints, &api::Url::tls);
   const bool has_upstream = given.Has("--upstream");
@@ -121,7 +153,7 @@ std::string InCluster(const GivenFlags& given, const std::vector<api::Url>& endp
         "access, so do not reuse the client certificate.";
   }
   return fmt::format("In a Coppice cluster, run this.{}\n  {}{}{}\n", notes, command,
-                     DefaultListener(given), CarriedFlags(given, {}));
+                     ProxyListener(given, listener), CarriedFlags(given, {}));
 }
 
 std::string AttachFlags(const GivenFlags& given, const std::vector<api::Url>& endpoints) {
@@ -142,8 +174,8 @@ StatusOr<std::string> VoterListeners(const GivenFlags& given, const api::Url& li
   std::string out;
   if (!given.Has("--listen-client-urls")) {
     const std::string prefix = PercentEncoded(given.Value("--namespace"));
-    out = ShellFlag("--listen-client-urls",
-                    listener.ToString() + (prefix.empty() ? "" : "?namespace=" + prefix));
+    const std::string url = listener.ToString() + (prefix.empty() ? "" : "?namespace=" + prefix);
+    out = ShellFlag("--listen-client-urls", AllowingCompaction(given, url));
   }
   for (const auto& [flag, own] : {std::pair("--advertise-client-url", "--advertise-client-urls"),
                                   std::pair("--metrics-addr", "--listen-metrics-urls")}) {
@@ -163,11 +195,8 @@ bool NeedsProxy(const GivenFlags& given) {
            given.Has("--listen-proxy-protocol-urls")));
 }
 
-StatusOr<std::string> InFrontOfEtcd(const GivenFlags& given,
-                                    const std::vector<api::Url>& endpoints) {
-  const std::string address =
-      given.Has("--listen-addr") ? given.Value("--listen-addr") : std::string(kGrpcProxyListenAddr);
-  COPPICE_ASSIGN_OR_RETURN(const api::Url listener, given.ListenerUrl("--listen-addr", address));
+StatusOr<std::string> InFrontOfEtcd(const GivenFlags& given, const std::vector<api::Url>& endpoints,
+                                    const api::Url& listener) {
   // The name and the socket files collide with neither etcd nor another such voter on the host.
   const std::string name = fmt::format("attached-{}", listener.port);
   const std::string peer = fmt::format("unix://{}-peer.sock", name);
@@ -186,16 +215,18 @@ StatusOr<std::string> InFrontOfEtcd(const GivenFlags& given,
       voter, name,
       VoterFlags(given, {"--advertise-", "--auto-tls", "--cert-file", "--client-", "--key-file",
                          "--listen-", "--name", "--proxy-protocol-", "--trusted-ca-file"}),
-      peer, DefaultListener(given),
-      CarriedFlags(given, {"--upstream", "--discovery-srv", "--discovery-srv-name"}));
+      peer, ProxyListener(given, listener),
+      FlagsWithoutPeerTls(given, {"--upstream", "--discovery-srv", "--discovery-srv-name"}));
 }
 
 }  // namespace
 
 StatusOr<std::string> EquivalentCommands(const GivenFlags& given) {
   COPPICE_ASSIGN_OR_RETURN(const std::vector<api::Url> endpoints, given.Endpoints());
-  COPPICE_ASSIGN_OR_RETURN(const std::string attached, InFrontOfEtcd(given, endpoints));
-  std::string text = "\n" + InCluster(given, endpoints) + "\n" + attached;
+  COPPICE_ASSIGN_OR_RETURN(const api::Url listener,
+                           given.ListenerUrl("--listen-addr", ListenAddr(given)));
+  COPPICE_ASSIGN_OR_RETURN(const std::string attached, InFrontOfEtcd(given, endpoints, listener));
+  std::string text = "\n" + InCluster(given, endpoints, listener) + "\n" + attached;
   std::vector<std::string_view> ignored;
   for (const process::Setting& setting : given.settings()) {
     if (IsIgnoredGrpcProxyFlag(setting.flag) && setting.flag != "--data-dir") {

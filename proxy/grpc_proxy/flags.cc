@@ -3,7 +3,9 @@
 #include <fmt/format.h>
 
 #include <algorithm>
+#include <cstdint>
 #include <string>
+#include <utility>
 
 #include "common/process/flags/flag_values.h"
 #include "common/process/flags/unsupported_flags.h"
@@ -43,6 +45,13 @@ constexpr std::string_view kTranslatedFlags[] = {
     "--listen-cipher-suites", "--metrics-addr",
 };
 
+constexpr std::string_view kStreamLimitFlag = "--max-concurrent-streams";
+
+// Unless the value is positive, grpc-proxy keeps the limit of etcd's Go client.
+std::string TranslateSendLimit(const std::string& text) {
+  return process::ParseNumberValue<std::int64_t>(text).value_or(1) > 0 ? text : "2MiB";
+}
+
 Status BadProxyFlags(std::string_view why) {
   return MakeStatus(StatusCode::kInvalidArgument, why);
 }
@@ -69,7 +78,7 @@ void AddGrpcProxyFlags(process::CommandLine& line, ProxyOptions& options) {
             "Key prefix under which this proxy registers for etcd's gRPC naming resolver");
   line.NumberIn<std::int64_t>("--resolver-ttl", options.resolver.ttl_s, 0, kResolverTtlMax,
                               "Seconds for which that registration outlives a failed proxy");
-  line.Alias("--max-send-bytes", "--max-request-bytes");
+  line.Alias("--max-send-bytes", "--max-request-bytes", TranslateSendLimit);
   process::AddRefusedFlags(line, kRefusedProxyFlags);
   process::AddIgnoredFlags(line, kIgnoredProxyFlags);
   // grpc-proxy reads no variables, and these names may be set for other purposes. In particular,
@@ -105,8 +114,23 @@ Status ApplyGrpcProxyFlags(const GivenFlags& given, ProxyOptions& options) {
   return OkStatus();
 }
 
+bool HasGrpcProxyAddress(const GivenFlags& given) {
+  return given.Has("--listen-addr") || given.Has("--advertise-client-url") ||
+         given.Has("--metrics-addr");
+}
+
+void IgnoreStreamLimit(const GivenFlags& given, process::CommandLine& line, ProxyOptions& options) {
+  if (std::exchange(options.flags.client_connection.streams_cap, UINT32_MAX) == UINT32_MAX) return;
+  line.Show(kStreamLimitFlag, [](const std::string&) { return "0"; });
+  line.warnings().push_back(fmt::format(
+      "{}={} has no effect, as in grpc-proxy; to apply it, leave out \"grpc-proxy start\", and "
+      "replace --listen-addr, --advertise-client-url and --metrics-addr by Coppice's flags",
+      kStreamLimitFlag, given.Value(kStreamLimitFlag)));
+}
+
 bool IsIgnoredGrpcProxyFlag(std::string_view flag) {
-  return std::ranges::count(kIgnoredProxyFlags, flag, &process::UnsupportedFlag::name) > 0;
+  return flag == kStreamLimitFlag ||
+         std::ranges::count(kIgnoredProxyFlags, flag, &process::UnsupportedFlag::name) > 0;
 }
 
 }  // namespace coppice::proxy

@@ -16,7 +16,14 @@ void AddGrpcProxyFlags(process::CommandLine& line, ProxyOptions& options);
 // After parsing: translates grpc-proxy's listener flags, and checks the resolver's.
 Status ApplyGrpcProxyFlags(const GivenFlags& given, ProxyOptions& options);
 
-// Whether the proxy accepts `flag` only to warn that it has no effect.
+// Whether an address is given by one of grpc-proxy's flags, which marks a copied command.
+bool HasGrpcProxyAddress(const GivenFlags& given);
+
+// For a copied command. grpc-proxy does not apply --max-concurrent-streams to gRPC, so its clients
+// may have more streams than that, and would block here.
+void IgnoreStreamLimit(const GivenFlags& given, process::CommandLine& line, ProxyOptions& options);
+
+// Whether `flag` has no effect in a copied command.
 bool IsIgnoredGrpcProxyFlag(std::string_view flag);
 
 }  // namespace coppice::proxy

@@ -1,9 +1,9 @@
+#include "proxy/grpc_proxy/flags.h"
+
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
 #include <cstdlib>
-
-#include "proxy/grpc_proxy/flags.h"
 
 namespace coppice::proxy {
 namespace {
@@ -78,11 +78,49 @@ TEST_F(GrpcProxyFlags, CommandsCarryTheOtherFlagsQuoted) {
       Parse({"--endpoints=a,[::1]:12379", "--endpoints=b:9", "--namespace=it's,/", "--debug"}),
       AllOf(
           HasSubstr("\n  coppice-proxy --upstream='http://a:2380,http://[::1]:12380,http://b:2380' "
-                    R"(--listen-addr=127.0.0.1:23790 --namespace='it'\''s,/' --debug=true)"
+                    "--listen-client-urls='http://127.0.0.1:23790?compaction=allow' "
+                    R"(--namespace='it'\''s,/' --debug=true)"
                     "\n"),
           HasSubstr(
               "\n  coppice-voter --attach-etcd='http://a:2379,http://[::1]:12379,http://b:9' "),
-          HasSubstr("'http://127.0.0.1:23790?namespace=it%27s%2C/' --debug=true\n")));
+          HasSubstr(
+              "'http://127.0.0.1:23790?namespace=it%27s%2C/&compaction=allow' --debug=true\n")));
+}
+
+TEST_F(GrpcProxyFlags, OnlyListenersWithANamespaceGetTheCompactionOption) {
+  EXPECT_THAT(Parse({"--endpoints=a", "--listen-addr=:1"}),
+              AllOf(HasSubstr(" --listen-addr=:1\n"), Not(HasSubstr("compaction"))));
+  EXPECT_THAT(
+      Parse({"--endpoints=a", "--namespace=a/",
+             "--listen-client-urls=http://a:1?watch-start=local,http://a:2?compaction=refuse"}),
+      HasSubstr("'http://a:1?watch-start=local&compaction=allow,http://a:2?compaction=refuse'"));
+  ASSERT_EQ(
+      Parse({kUpstream, "--namespace=a/", "--listen-client-urls=http://a:1?compaction=allow"}), "");
+  const ListenerDefault& listener = options.flags.listen_client_urls.at(0).default_consistency;
+  EXPECT_TRUE(listener.allows_compaction && listener.has_namespace());
+}
+
+TEST_F(GrpcProxyFlags, ACopiedCommandHasNoStreamLimit) {
+  constexpr const char* kLimit = "--max-concurrent-streams=1";
+  for (const std::vector<const char*>& words :
+       {std::vector{"grpc-proxy", "start", kUpstream, kLimit},
+        {kUpstream, "--listen-addr=:1", kLimit}}) {
+    ASSERT_EQ(Parse(words), "");
+    EXPECT_EQ(options.flags.client_connection.streams_cap, UINT32_MAX);
+    EXPECT_THAT(options.flags.warnings, ElementsAre(HasSubstr("as in grpc-proxy")));
+  }
+  EXPECT_THAT(Parse({"--endpoints=a", kLimit}),
+              AllOf(Not(HasSubstr(kLimit)), HasSubstr("no effect: --max-concurrent-streams")));
+  ASSERT_EQ(Parse({kUpstream, kLimit}), "");
+  EXPECT_EQ(options.flags.client_connection.streams_cap, 1U);
+}
+
+TEST_F(GrpcProxyFlags, NoSendLimitMeansThatOfEtcdsClient) {
+  for (const char* flag : {"--max-send-bytes=0", "--max-send-bytes=-1"}) {
+    ASSERT_EQ(Parse({kUpstream, flag}), "");
+    EXPECT_EQ(options.flags.limits.request_bytes_max, 2U << 20);
+    EXPECT_THAT(Parse({"--endpoints=a", flag}), HasSubstr(" --max-request-bytes=2MiB\n"));
+  }
 }
 
 TEST_F(GrpcProxyFlags, ClientCredentialsOnlyAttach) {

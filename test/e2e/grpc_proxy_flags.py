@@ -27,6 +27,8 @@ GUIDE = {
     "resolver": "--endpoints={etcd} --listen-addr={listen} " + RESOLVER,
     "advertised URL": "--endpoints={etcd} --listen-addr={listen} --advertise-client-url={listen}",
     "namespace": "--endpoints={etcd} --listen-addr={listen} --namespace=my-prefix/",
+    "limits that grpc-proxy ignores": "--endpoints={etcd} --listen-addr={listen} --max-send-bytes=0 "
+                                      "--max-concurrent-streams=1",
     "TLS termination": "--endpoints=https://{etcd} --listen-addr {listen} --cert tls/client.pem --key tls/client.key "
                        "--cacert=tls/ca.pem --insecure-skip-tls-verify",
     "metrics": "--endpoints https://{etcd} --metrics-addr https://{metrics} --listen-addr {listen} "
@@ -96,6 +98,10 @@ def guide_command_leads_to_working_ones(nodes, flags):
         etcdctl(f"http{'s' * to_proxy}://{listen}", *login * to_proxy, "put", "key", listen)
         key = "my-prefix/key" if "--namespace" in flags else "key"
         assert etcdctl(f"http{'s' * to_etcd}://{store}", *login, "get", key).split() == [key, listen]
+        if "--namespace" in flags:
+            etcdctl(listen, "compact", str(etcdctl.json(listen, "get", "key")["header"]["revision"]))
+        if "--max-concurrent-streams" in flags:
+            etcdctl(listen, "lock", "name", "true")  # It renews a lease on one stream, and locks on another.
         if "--resolver-prefix" in flags:
             eventually(lambda at=listen: f"{PREFIX}/{at}" in entries(store), PATIENCE_S)
         if "--advertise-client-url" in flags:
