@@ -185,24 +185,56 @@ def replace_and_recover(block, shell):
     assert "world" in shell.run("etcdctl_at 10.0.0.1 get hello"), "the survivor has the key"
 
 
+def certify_nodes(shell, commands):
+    for command in commands:
+        shell.run_all(for_voters(command))
+        for name, address in (("l1", "10.0.1.1"), ("l2", "10.0.1.2"), ("p1", "10.0.2.1"), ("p2", "10.0.2.2")):
+            shell.run(command.replace("v1", name).replace("10.0.0.1", address))
+
+
 def turn_on_tls(block, shell):
     voters = start_voters(shell, block("clustering", "coppice-voter"))
     shell.retry("etcdctl_at 10.0.0.1 put hello world")
     shell.stop(*voters)
     shell.run_all(block("security", "NEW_CERT="))
-    for command in block("security", "subjectAltName"):
-        shell.run_all(for_voters(command))
-        for name, address in (("l1", "10.0.1.1"), ("l2", "10.0.1.2"), ("p1", "10.0.2.1"), ("p2", "10.0.2.2")):
-            shell.run(command.replace("v1", name).replace("10.0.0.1", address))
-    start_voters(shell, block("security", "coppice-voter"))
+    certify_nodes(shell, block("security", "subjectAltName"))
+    logs = start_voters(shell, block("security", "coppice-voter"))
     variable, *servers = block("security", "coppice-learner")
     shell.run(variable)
-    shell.serve(*servers, *(re.sub(r"\b([lp]|10\.0\.[12]\.)1\b", r"\g<1>2", server) for server in servers))
+    servers += [re.sub(r"\b([lp]|10\.0\.[12]\.)1\b", r"\g<1>2", server) for server in servers]
+    logs += shell.serve(*servers)
     health, = block("security", "etcdctl")
     shell.retry(health)
     assert "world" in shell.retry(health.replace("endpoint health", "get hello")), "the data survives the conversion"
     shell.run("! curl --cacert ca.crt https://10.0.0.1:2379/version")
     eventually(lambda: shell.run_all(block("security", "coppicectl cluster")).count(" ok ") == 7, 30)
+    rotate_cas(block, shell, list(zip(logs, for_voters(block("security", "coppice-voter")[1]) + servers)))
+
+
+def rotate_cas(block, shell, nodes):
+    """`nodes` has the log and the command of each node. After each step, a node and a client connect anew."""
+    def restart(index):
+        log, command = nodes[index]
+        shell.stop(log)
+        nodes[index] = shell.serve(command)[0], command
+        shell.retry("coppicectl put rotation done")
+
+    shell.run("cp app.crt old.crt && cp app.key old.key && cp p1-peer.crt old-peer.crt && cp p1-peer.key old-peer.key")
+    shell.run_all(block("security", "/CN=ca-2") + block("security", ">> ca.crt"))
+    restart(0)
+    certify_nodes(shell, block("security", "-CAkey peer-ca-2.key"))
+    restart(1)
+    shell.run_all(block("security", "ca-2.key -subj /CN=app"))
+    old_client = "curl -f --cacert ca.crt --cert old.crt --key old.key https://10.0.2.1:2379/version"
+    shell.run(old_client)
+    shell.run_all(block("security", "cp ca-2.crt"))
+    shell.run("! " + old_client)
+    for index in range(len(nodes)):
+        restart(index)
+    eventually(lambda: shell.run("coppicectl cluster").count(" ok ") == 7, 30)
+    log, proxy = nodes[-1]
+    shell.stop(log)
+    shell.await_text(shell.start(proxy.replace("p2-peer", "old-peer")), "unknown ca")
 
 
 def turn_on_peer_secret(block, shell):
