@@ -78,6 +78,7 @@ REFUSED = {
         (Config(file=f"tls: {{trusted-ca-file: {CA}}}"), "may be meant to restrict access"),
         (Config(file=f"etcd: {{peer-transport-security: {{{PAIR}}}}}"), "may be meant to restrict access"),
         (Config(file=f"trusted-ca: {CA}"), "correct it to trusted-ca-file"),
+        (Config(file="crl-file: a"), "correct it to client-crl-file"),
         (Config(file="hostWhitelist: a"), "correct it to host-whitelist"),
         (Config(file="max_txn_ops: 5"), "correct it to max-txn-ops"),
         (Config(file=f"client-transport-security: {{{PAIR}, ca-file: {CA}}}", tls="client"),

@@ -50,15 +50,19 @@ std::string_view IgnoredSettings::MeantFlag(const Setting& setting) const {
   const std::string_view near = FindNearMiss(setting.flag, names_);
   if (IsEtcdVariable(setting)) return near == kNamespaceFlag ? "" : near;
   if (!near.empty()) return near;
-  std::string_view shortest;
+  // A name that does not mention peers is more likely meant for clients.
+  const auto rank = [](std::string_view name) {
+    return std::pair(name.starts_with("--peer-"), name.size());
+  };
+  std::string_view best;
   for (const AccessFlag& flag : AllAccessFlags()) {
     if (!HasTheWordsOf(setting.flag, flag.name) || !RestrictsAccess(flag.name, setting.value) ||
         std::ranges::count(names_, flag.name) == 0) {
       continue;
     }
-    if (shortest.empty() || flag.name.size() < shortest.size()) shortest = flag.name;
+    if (best.empty() || rank(flag.name) < rank(best)) best = flag.name;
   }
-  return shortest;
+  return best;
 }
 
 void IgnoredSettings::Unknown(const Setting& setting) {
