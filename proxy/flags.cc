@@ -9,6 +9,7 @@
 
 #include "common/api/metadata.h"
 #include "common/io/cgroup.h"
+#include "common/process/flags/config_check.h"
 #include "common/process/flags/memory_flags.h"
 #include "proxy/grpc_proxy/equivalent_commands.h"
 #include "proxy/grpc_proxy/flags.h"
@@ -100,6 +101,7 @@ std::optional<int> ParseFlags(int argc, const char* const* argv, ProxyOptions& o
       !enclosed.ok()) {
     return process::FlagError(enclosed);
   }
+  if (as_grpc_proxy || HasGrpcProxyAddress(given)) IgnoreStreamLimit(given, line, options);
   options.flags.warnings = std::move(line.warnings());
   options.election_timeout = std::max(election_ms * kMillisecond, kSecond);
   for (const api::Url& url : options.upstreams) {
@@ -118,7 +120,7 @@ std::optional<int> ParseFlags(int argc, const char* const* argv, ProxyOptions& o
   const Status tls =
       process::OpenTlsForUpstreams(options.flags, options.srv, options.upstreams, {});
   if (!tls.ok()) return process::FlagError(tls);
-  return std::nullopt;
+  return process::FinishParsing(line, options.flags, {});
 }
 
 }  // namespace coppice::proxy
