@@ -255,11 +255,22 @@ def a_check_prints_the_settings_and_touches_nothing(_nodes, role):
     assert "warning: COPPICE_PASSWORD is not a known setting" in done.stderr, done.stderr
 
 
+def a_check_warns_of_an_expired_certificate(_nodes):
+    make_files()
+    for words in ("req -new -key tls/node.key -subj /CN=old -out old.csr",
+                  "x509 -req -in old.csr -CA tls/ca.pem -CAkey tls/ca.key -days 0 -out old.pem"):
+        subprocess.run(["openssl", *words.split()], capture_output=True, check=True)
+    config = Config("--cert-file=old.pem --key-file=tls/node.key", tls="client")
+    harness.eventually(lambda: "expired" in config.check("proxy").stderr)
+    done = config.check("proxy")
+    assert done.returncode == 0 and "old.pem" in done.stderr, done
+
+
 def main():
     results = harness.Results()
     for name, cases in REFUSED.items():
         results.case(f"refused: {name}", network.run, neither_a_check_nor_a_start_accepts, cases)
-    results.each((safe_neighbours_are_accepted,), through=network.run)
+    results.each((safe_neighbours_are_accepted, a_check_warns_of_an_expired_certificate), through=network.run)
     for name, config in FROM_ETCD.items():
         results.case(f"starts: {name}", network.run, starts_as_in_etcd, config)
     for role in ROLES:

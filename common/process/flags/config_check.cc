@@ -10,6 +10,7 @@
 #include "common/base/printable.h"
 #include "common/process/flags/peer_trust.h"
 #include "common/process/listen_check.h"
+#include "common/tls/validity.h"
 
 namespace coppice::process {
 namespace {
@@ -70,7 +71,13 @@ std::optional<int> FinishParsing(const CommandLine& line, const CommonFlags& fla
   if (!line.only_checks()) return std::nullopt;
   std::fputs((line.DescribeSettings() + DescribeEffects(flags)).c_str(), stdout);
   std::fflush(stdout);
-  for (const std::string& warning : flags.warnings) {
+  std::vector<std::string> warnings = flags.warnings;
+  for (const auto* filter : {&flags.tls.client_filter, &flags.tls.peer_filter}) {
+    for (const tls::Finding& finding : tls::CheckValidity(*filter)) {
+      if (!finding.text.empty()) warnings.push_back(finding.text);
+    }
+  }
+  for (const std::string& warning : warnings) {
     std::fprintf(stderr, "warning: %s\n", warning.c_str());
   }
   return 0;
