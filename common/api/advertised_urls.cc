@@ -75,6 +75,7 @@ std::vector<ListenerDefault> ReadDefaultsOf(const std::vector<Url>& advertised,
   for (ListenerDefault& each : defaults) {
     each.prefixes.clear();
     each.local_watches = false;
+    each.allows_compaction = false;
     each.key_namespace.clear();
   }
   return defaults;

@@ -215,10 +215,15 @@ Status ParseListenerOption(std::string_view key, std::string_view value, Listene
     if (out.local_watches || value == "consistent") return OkStatus();
     return BadValue(key, value, "local or consistent");
   }
+  if (key == "compaction") {
+    out.allows_compaction = value == "allow";
+    if (out.allows_compaction || value == "refuse") return OkStatus();
+    return BadValue(key, value, "allow or refuse");
+  }
   if (key != "via") {
-    return Invalid(
-        "unknown listener option \"" + std::string(key) +
-        "\"; accepted are consistency, max-staleness, namespace, prefix, via and watch-start");
+    return Invalid("unknown listener option \"" + std::string(key) +
+                   "\"; accepted are compaction, consistency, max-staleness, namespace, prefix, "
+                   "via and watch-start");
   }
   if (value.empty()) return Invalid("via is empty; give it the host of an advertised URL");
   const bool bracketed = value.starts_with('[') && value.ends_with(']');
@@ -229,8 +234,9 @@ Status ParseListenerOption(std::string_view key, std::string_view value, Listene
 // 64-bit FNV-1a. Nodes compare the result, so it is part of the registry's format.
 std::uint64_t NamespaceKindOf(const ListenerDefault& listener) {
   const std::string options =
-      fmt::format("{}:{}:{}:{}", static_cast<int>(listener.mode),
-                  listener.max_staleness.value_or(0), listener.scope, listener.key_namespace);
+      fmt::format("{}{}:{}:{}:{}", listener.allows_compaction ? "compaction:" : "",
+                  static_cast<int>(listener.mode), listener.max_staleness.value_or(0),
+                  listener.scope, listener.key_namespace);
   std::uint64_t hash = 0xcbf29ce484222325;
   for (const char c : options) hash = (hash ^ static_cast<std::uint8_t>(c)) * 0x100000001b3;
   return std::max<std::uint64_t>(hash, 1);

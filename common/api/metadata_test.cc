@@ -221,7 +221,8 @@ TEST(ListenerOptions, ANamespaceIsDecodedAndItsKindCoversAllOptions) {
   EXPECT_EQ(parsed("watch-start=consistent"), ListenerDefault());
   std::set<std::uint64_t> kinds;
   for (const char* query : {"namespace=/a/", "namespace=/b/", "namespace=/a/&watch-start=local",
-                            "namespace=/a/&consistency=leased", "namespace=/a/&via=h"}) {
+                            "namespace=/a/&consistency=leased", "namespace=/a/&via=h",
+                            "namespace=/a/&compaction=allow"}) {
     EXPECT_TRUE(kinds.insert(parsed(query).namespace_kind).second) << query;
   }
   EXPECT_EQ(parsed("namespace=/a/").namespace_kind, 0x5f2bd54a5d485dc4U)
@@ -229,9 +230,14 @@ TEST(ListenerOptions, ANamespaceIsDecodedAndItsKindCoversAllOptions) {
   ListenerDefault inner = parsed("namespace=b/");
   ASSERT_TRUE(EncloseInNamespace("/a/", inner).ok());
   EXPECT_EQ(inner, parsed("namespace=/a/b/"));
+  EXPECT_EQ(inner, parsed("namespace=/a/b/&compaction=refuse"));
+  inner = parsed("compaction=allow");
+  ASSERT_TRUE(EncloseInNamespace("/a/", inner).ok());
+  EXPECT_TRUE(inner.allows_compaction);
+  EXPECT_EQ(inner, parsed("namespace=/a/&compaction=allow"));
   for (const std::string& bad : std::vector<std::string>{
-           "namespace=", "namespace=a&namespace=b", "namespace=%", "watch-start=now",
-           "namespace=" + std::string(kNamespaceBytesMax + 1, 'n')}) {
+           "namespace=", "namespace=a&namespace=b", "namespace=%", "watch-start=now", "compaction",
+           "compaction=true", "namespace=" + std::string(kNamespaceBytesMax + 1, 'n')}) {
     EXPECT_EQ(ParseListenerDefault(bad, inner).code(), StatusCode::kInvalidArgument) << bad;
   }
 }

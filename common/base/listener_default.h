@@ -15,8 +15,9 @@ namespace coppice {
 struct ListenerDefault : Consistency {
   std::vector<std::string> prefixes{};  // sorted
   std::uint32_t scope = 0;  // a checksum of the prefixes, `via` and `local_watches`; 0: it has none
-  bool local_watches = false;   // watch-start=local
-  std::string key_namespace{};  // precedes every key of its clients
+  bool local_watches = false;      // watch-start=local
+  bool allows_compaction = false;  // compaction=allow; it matters only with a namespace
+  std::string key_namespace{};     // precedes every key of its clients
   // With a namespace: a checksum of all options, and this node's URLs with those. Otherwise 0.
   std::uint64_t namespace_kind = 0;
   std::vector<std::string> own_urls{};
