@@ -23,7 +23,8 @@ enum MetadataKey : std::uint8_t { kConsistencyKey, kMaxStalenessKey, kMinRevisio
 constexpr rpc::MetadataKeys kMetadataKeys{
     .names = {"coppice-consistency", "coppice-max-staleness", "coppice-min-revision"},
     .prefix = "coppice-",
-    .varying_trailer = "coppice-staleness"};
+    .varying_trailer = "coppice-staleness",
+    .exposed_trailers = "coppice-served-by, coppice-served-consistency, coppice-staleness"};
 
 // What a request may be served from, by docs/using/consistency.md: its own coppice-* metadata
 // first, then etcd's `serializable` flag, then the listener's default. Metadata that bounds without

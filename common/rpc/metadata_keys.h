@@ -19,6 +19,8 @@ struct MetadataKeys {
   std::string_view prefix{};
   // A trailer whose value differs in every response, and so stays out of the HPACK table.
   std::string_view varying_trailer{};
+  // The trailers that a browser may show to a page of another origin, separated by commas.
+  std::string_view exposed_trailers{};
 
   // Returns the place of the key that `name` spells, possibly with underscores for its hyphens.
   std::optional<std::size_t> Find(std::string_view name) const {

@@ -91,7 +91,17 @@ def answers_preflights(address):
     assert (status, text) == (200, ""), (status, text)
     assert headers["access-control-allow-origin"] in ("*", LISTED), headers
     assert headers["access-control-allow-methods"] == "POST, GET, OPTIONS, PUT, DELETE", headers
-    assert headers["access-control-allow-headers"] == "accept, content-type, authorization", headers
+    assert headers["access-control-allow-headers"].startswith("accept, content-type, authorization"), headers
+
+
+def a_page_of_another_origin_sends_and_reads_coppices_headers(address):
+    url, origin = f"http://{address}/v3/kv/range", ("-H", f"Origin: {LISTED}")
+    allowed = curl(url, "-X", "OPTIONS", *origin)[1]["access-control-allow-headers"].split(", ")
+    for name in ("coppice-consistency", "coppice-max-staleness", "coppice-min-revision"):
+        assert name in allowed and f"grpc-metadata-{name}" in allowed, allowed
+    headers = curl(url, *origin, "-H", "coppice-consistency: linearizable", body={"key": b64("k")})[1]
+    own = {name for name in headers if "coppice-" in name}
+    assert len(own) == 3 and own == set(headers["access-control-expose-headers"].split(", ")), headers
 
 
 def takes_any_grpc_authority(address):
@@ -174,7 +184,7 @@ def tls_and_metrics_ports_take_any_host():
 SHARED = (watches_over_websocket, keeps_alive_over_websocket, streams_to_http10_without_chunks, answers_preflights,
           takes_any_grpc_authority)
 OWN = (serves_single_requests_over_websocket, ends_a_stream_at_its_timeout, refuses_other_origins_and_hosts,
-       grpc_exceptions_do_not_open_the_gateway)
+       grpc_exceptions_do_not_open_the_gateway, a_page_of_another_origin_sends_and_reads_coppices_headers)
 
 
 def main():

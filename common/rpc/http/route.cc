@@ -20,8 +20,19 @@ void RefuseRoute(int status, std::string message, HttpRoute& route) {
   route.headers.emplace_back("X-Content-Type-Options", "nosniff");
 }
 
+// Only a preflight's response needs the metadata keys, so the others stay short.
+std::string AllowedHeaders(const MetadataKeys& keys, const RouteInput& input) {
+  std::string allowed = "accept, content-type, authorization";
+  if (input.method != "OPTIONS") return allowed;
+  for (const std::string_view name : keys.names) {
+    if (!name.empty()) allowed += fmt::format(", {0}, grpc-metadata-{0}", name);
+  }
+  return allowed;
+}
+
 // Returns false if the request is refused.
-bool CheckAccess(const HttpAccess& access, const RouteInput& input, HttpRoute& route) {
+bool CheckAccess(const HttpAccess& access, const MetadataKeys& keys, const RouteInput& input,
+                 HttpRoute& route) {
   // Under TLS, a browser's certificate check already defeats DNS rebinding.
   if (!input.encrypted && !access.AllowsHost(input.host)) {
     RefuseRoute(421,
@@ -43,10 +54,13 @@ bool CheckAccess(const HttpAccess& access, const RouteInput& input, HttpRoute& r
       return false;
     }
   }
-  route.headers.emplace_back("Access-Control-Allow-Headers", "accept, content-type, authorization");
+  route.headers.emplace_back("Access-Control-Allow-Headers", AllowedHeaders(keys, input));
   route.headers.emplace_back("Access-Control-Allow-Methods", "POST, GET, OPTIONS, PUT, DELETE");
   route.headers.emplace_back("Access-Control-Allow-Origin",
                              access.checks_origins() ? input.origin : "*");
+  if (!input.origin.empty() && !keys.exposed_trailers.empty()) {
+    route.headers.emplace_back("Access-Control-Expose-Headers", keys.exposed_trailers);
+  }
   return true;
 }
 
@@ -92,7 +106,8 @@ HttpRoute RouteRequest(const ServerOptions& options, const RouteInput& input) {
   route.path = input.target.substr(0, input.target.find('?'));
   route.query = input.target.substr(std::min(route.path.size() + 1, input.target.size()));
   if (options.http_access.has_value()) {
-    if (!CheckAccess(*options.http_access, input, route) || input.method == "OPTIONS") return route;
+    if (!CheckAccess(*options.http_access, options.keys, input, route) || input.method == "OPTIONS")
+      return route;
   }
   if (route.path == "/ui" || route.path.starts_with("/ui/")) AddStatusPageHeaders(route);
   Transcoder* const transcoder = options.transcoder;
