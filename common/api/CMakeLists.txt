@@ -42,6 +42,7 @@ coppice_library(api
     load/throttle.cc
     namespace/confinement.cc
     namespace/stripped_parts.cc
+    namespace/tenant_gate.cc
     wire/encode.cc
     wire/ownership.cc
     wire/parse.cc
@@ -125,7 +126,7 @@ coppice_test(range_stream_test
   DEPS api_frontend)
 
 coppice_test(api_namespace_test
-  SOURCES namespace/confinement_test.cc namespace/rewrite_test.cc
+  SOURCES namespace/confinement_test.cc namespace/rewrite_test.cc namespace/tenant_gate_test.cc
   DEPS api api_gateway)
 
 coppice_test(api_load_test SOURCES load/meter_test.cc load/throttle_test.cc DEPS api)

@@ -1,5 +1,6 @@
 #include "common/api/frontend.h"
 
+#include <algorithm>
 #include <utility>
 
 #include "common/api/authenticator.h"
@@ -15,12 +16,17 @@ EdgeOptions WithObserver(EdgeOptions options, EdgeObserver& observer) {
   return options;
 }
 
+bool HasTenants(const EdgeOptions& options) {
+  return std::ranges::any_of(options.listener_defaults, &ListenerDefault::has_namespace);
+}
+
 }  // namespace
 
 Frontend::Frontend(const Options& options, Tier tier, metrics::Registry& metrics)
     : loop_(tier.arena.loop),
       server_options_(options.server),
-      throttle_(tier.arena.node, loop_, options.load.limits,
+      tenants_(tier.arena.node, loop_),
+      throttle_(HasTenants(options.edge) ? tenants_ : tier.arena.node, loop_, options.load.limits,
                 [this] { return leader().has_leader(); }),
       limited_(tier.meter, throttle_),
       unlimited_(tier.meter, tier.arena.node),

@@ -11,6 +11,7 @@
 #include "common/api/load/meter.h"
 #include "common/api/load/throttle.h"
 #include "common/api/lock/lock_service.h"
+#include "common/api/namespace/tenant_gate.h"
 #include "common/api/range_stream.h"
 #include "common/api/reflection.h"
 #include "common/api/snapshot_stream.h"
@@ -51,6 +52,7 @@ class Frontend {
  private:
   io::Loop& loop_;
   rpc::ServerOptions server_options_;
+  TenantGate tenants_;  // behind the throttle, which so limits its questions too
   Throttle throttle_;
   MeteredNode limited_;
   MeteredNode unlimited_;

@@ -33,7 +33,8 @@ class OwnReplier final : public Replier {
     return answered_;
   }
   Time ExtendDeadline() override { return answers_.ExtendDeadline(); }
-  void Ok(std::span<const std::string_view> pieces, const Served& /*served*/) override {
+  void Ok(std::span<const std::string_view> pieces, const Served& served) override {
+    answers_.OnServed(served);
     std::string response;
     for (const std::string_view piece : pieces) response += piece;
     if (!Postpone(response.size())) Answer(OkStatus(), response);
@@ -63,6 +64,7 @@ class OwnReplier final : public Replier {
     while (next == Next::kMore) next = rest->source->Take(rest->bytes);
     if (next == Next::kWait) return;
     const Status status = next == Next::kLost ? rest->source->status() : OkStatus();
+    if (status.ok()) rest->answers->OnServed(rest->source->served());
     // Its end frees `rest`, which its callback holds.
     const std::unique_ptr<PartSource> over = std::move(rest->source);
     rest->answers->OnAnswer(status, rest->bytes);

@@ -14,6 +14,8 @@ class OwnAnswers {
  public:
   // A response whole, or why there is none. May destroy this object.
   virtual void OnAnswer(const Status& status, std::string_view response) = 0;
+  // Precedes an OnAnswer with a response.
+  virtual void OnServed(const Served& /*served*/) {}
   // As Replier's. OnAnswer follows also after false, but may then hide that a write was applied.
   virtual bool IsAwaited() const { return true; }
   // As Replier's. After true there is no OnAnswer, and this object may be gone.

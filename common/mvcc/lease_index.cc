@@ -164,6 +164,18 @@ void VisitLeaseKeys(const ReadView& view, std::int64_t id,
   }
 }
 
+void VisitLeasesWithKeys(
+    const ReadView& view,
+    const std::function<bool(std::int64_t id, std::string_view first)>& visit) {
+  std::uint64_t id = 0;
+  do {
+    const Iterator at = SeekLeaseKeys(RootOf(view), static_cast<std::int64_t>(id));
+    if (!at.valid() || at.key().front() != kKeyTag) return;
+    id = GetBe64(at.key().data() + 1);
+    if (!visit(static_cast<std::int64_t>(id), at.key().substr(kPrefix))) return;
+  } while (++id != 0);
+}
+
 std::int64_t LeaseCount(const ReadView& view) {
   return CountBefore(RootOf(view), std::string(1, kLeaseTag + 1)) -
          CountBefore(RootOf(view), std::string(1, kLeaseTag));

@@ -22,6 +22,10 @@ std::int64_t ListLeases(const ReadView& view, std::int64_t first, std::size_t ma
 // The keys that belong to a lease, in their order, until `visit` returns false.
 void VisitLeaseKeys(const ReadView& view, std::int64_t id,
                     const std::function<bool(std::string_view)>& visit);
+// Visits each lease that has keys with the first of them, in the order of ListLeases, until `visit`
+// returns false. It takes one seek for each lease, and also works on the copy of an attached etcd.
+void VisitLeasesWithKeys(const ReadView& view,
+                         const std::function<bool(std::int64_t id, std::string_view first)>& visit);
 // For checking rights on the keys of a lease; valid as long as the view.
 auth::LeaseKeys LeaseKeysOf(const ReadView& view);
 std::int64_t LeaseCount(const ReadView& view);

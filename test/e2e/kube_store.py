@@ -145,7 +145,7 @@ def compaction_and_leases():
 
 
 def two_api_servers_share_a_cluster():
-    """Both have the default prefix, and neither compacts: a compaction would reach the other's history too."""
+    """Both have the default prefix, and neither compacts, which its listener would refuse."""
     flags = ["--etcd-compaction-interval=0"]
     with listeners.cluster_with({"proxy": ["namespace=/east", "namespace=/west"]}, 1, 1, 1) as (cluster, addresses), \
             control_plane.running("http://" + addresses["p1"][0], flags=flags) as east, \
@@ -161,6 +161,7 @@ def two_api_servers_share_a_cluster():
         assert list(west.api.call("GET", CONFIG_MAPS + "/both")["data"]) == ["west"]
         stored_keys = etcdctl(cluster.node("v1").client, "get", "", "--prefix", "--keys-only").split()
         assert {key.partition("/registry/")[0] for key in stored_keys} == {"/east", "/west"}
+        assert "audit: refused" not in cluster.log_text("p1")
 
 
 def moves_from_etcd():

@@ -217,7 +217,7 @@ def permissions_name_full_keys():
         a, b = addresses["v1"]
         for words in ("user add root:root", "user add ann:ann", "role add team", "user grant-role ann team",
                       "role grant-permission team readwrite /a/ --prefix", "auth enable"):
-            eventually(lambda words=words: coppicectl.run(a, *words.split()).returncode == 0)
+            eventually(lambda words=words: coppicectl.run(cluster.node("v1").client, *words.split()).returncode == 0)
         coppicectl(a, "--user=ann:ann", "put", "k", "v")
         assert "permission denied" in coppicectl.run(b, "--user=ann:ann", "get", "k").stderr
         assert "/a/" not in coppicectl(b, "--user=root:root", "role", "get", "team")

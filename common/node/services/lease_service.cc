@@ -5,6 +5,9 @@
 #include <variant>
 
 #include "common/api/errors.h"
+#include "common/api/namespace/lease_scope.h"
+#include "common/api/namespace/rewrite.h"
+#include "common/api/relayed.h"
 #include "common/api/wire/encode.h"
 #include "common/api/wire/parse.h"
 #include "common/base/coding.h"
@@ -44,12 +47,16 @@ api::ResponseHeader HeaderOf(const Facts& facts, const mvcc::ReadView& view) {
   return {facts.cluster_id, facts.node, view.revision, facts.term};
 }
 
-// Appends a LeaseLeasesResponse.
-mvcc::Error ListAll(const mvcc::ReadView& view, const auth::Access& access,
-                    const api::ResponseHeader& header, mvcc::Effort& effort,
+void AppendListedLease(std::int64_t id, std::string& response) {
+  std::string status;
+  PutIntField(status, 1, static_cast<std::uint64_t>(id));
+  PutBytesField(response, 2, status);
+}
+
+// Appends the leases of a LeaseLeasesResponse.
+mvcc::Error ListAll(const mvcc::ReadView& view, const auth::Access& access, mvcc::Effort& effort,
                     std::string& response) {
   const auth::LeaseKeys keys = mvcc::LeaseKeysOf(view);
-  api::EncodeHeaderOnly(header, response);
   std::vector<mvcc::Lease> leases;
   std::int64_t next = 0;
   do {
@@ -58,13 +65,37 @@ mvcc::Error ListAll(const mvcc::ReadView& view, const auth::Access& access,
     for (const mvcc::Lease& lease : leases) {
       const mvcc::Error refusal = access.CheckLease(auth::Right::kRead, lease.id, keys);
       if (refusal != mvcc::Error::kNone) return refusal;
-      std::string status;
-      PutIntField(status, 1, static_cast<std::uint64_t>(lease.id));
-      PutBytesField(response, 2, status);
+      AppendListedLease(lease.id, response);
     }
     effort.Copied(leases.size() * 12);
   } while (next != 0 && effort.Spend(static_cast<std::int64_t>(leases.size())));
   return mvcc::Error::kNone;
+}
+
+// As ListAll, for the leases that have keys, and all of them under `prefix`.
+mvcc::Error ListInside(std::string_view prefix, const mvcc::ReadView& view,
+                       const auth::Access& access, mvcc::Effort& effort, std::string& response) {
+  constexpr std::int64_t kStepsPerLease = 8;  // a seek costs several times a step to the next key
+  const auth::LeaseKeys keys = mvcc::LeaseKeysOf(view);
+  const mvcc::KeyRange inside = api::KeysOfNamespace(prefix);
+  mvcc::Error refusal = access.CheckUser();
+  mvcc::VisitLeasesWithKeys(view, [&](std::int64_t id, std::string_view first) {
+    if (first.starts_with(prefix) && !api::FindKeyOutside(inside, id, keys)) {
+      refusal = access.CheckLease(auth::Right::kRead, id, keys);
+      AppendListedLease(id, response);
+      effort.Copied(12);
+    }
+    return refusal == mvcc::Error::kNone && effort.Spend(kStepsPerLease);
+  });
+  return refusal;
+}
+
+bool IsRootLogin(const auth::Access& access) {
+  return access.user() != nullptr && access.unrestricted();
+}
+
+std::string_view ScopeOf(const api::Request& request) {
+  return BytesFieldOf(request.bytes, api::kLeaseScopeField);
 }
 
 }  // namespace
@@ -210,7 +241,15 @@ void LeaseService::ReplyTimeToLive(Pending pending, const Lessor::Answer& answer
   PutIntField(end, 2, static_cast<std::uint64_t>(pending.id));
   PutIntField(end, 3, static_cast<std::uint64_t>(lives ? answer.remaining : -1));
   PutIntField(end, 4, static_cast<std::uint64_t>(lives ? answer.ttl : 0));
-  if (!lives || !pending.keys) {
+  // A tenant's revocation waits for this answer, which must not queue behind long reads.
+  const bool own = pending.request.principal.by == io::AuthenticatedBy::kCluster;
+  const std::string_view scope = own ? ScopeOf(pending.request) : std::string_view();
+  if (!scope.empty()) {
+    const auto outside = api::FindKeyOutside(api::KeysOfNamespace(scope), pending.id,
+                                             mvcc::LeaseKeysOf(state_.view()));
+    if (outside) PutBytesField(end, 5, *outside);
+  }
+  if (!lives || !pending.keys || !scope.empty()) {
     std::string bytes;
     api::EncodeHeaderOnly(HeaderOf(*state_.facts(), state_.view()), bytes);
     bytes += end;
@@ -239,13 +278,18 @@ void LeaseService::ReplyTimeToLive(Pending pending, const Lessor::Answer& answer
 void LeaseService::Leases(const api::Request& request, std::unique_ptr<api::Replier> replier) {
   Question list = [this, request](const mvcc::ReadView& newest, std::unique_ptr<api::Replier> to,
                                   const api::Served& /*served*/) {
-    if (mvcc::IsAttached(newest.attachment)) {
-      return ListEtcds(request, std::move(to));
-    }
-    Survey all = [actor = ActorOf(request)](const mvcc::ReadView& view,
-                                            const api::ResponseHeader& header, mvcc::Effort& effort,
-                                            std::string& response) {
-      return ListAll(view, auth::Access::Of(view.rules.get(), actor), header, effort, response);
+    // The copy of an attached etcd knows every lease that has a key.
+    const std::string scope(ScopeOf(request));
+    const bool limited = !scope.empty() && !IsRootLogin(state_.AccessOf(newest, request));
+    if (mvcc::IsAttached(newest.attachment) && !limited) return ListEtcds(request, std::move(to));
+    Survey all = [actor = ActorOf(request), scope, limited](
+                     const mvcc::ReadView& view, const api::ResponseHeader& header,
+                     mvcc::Effort& effort, std::string& response) {
+      const auth::Access access = auth::Access::Of(view.rules.get(), actor);
+      api::EncodeHeaderOnly(header, response);
+      PutIntField(response, api::kLeaseScopeField, scope.empty() ? 0 : 1);
+      return limited ? ListInside(scope, view, access, effort, response)
+                     : ListAll(view, access, effort, response);
     };
     state_.Survey(request, std::move(all), std::move(to));
   };
@@ -265,7 +309,13 @@ void LeaseService::ListEtcds(const api::Request& request, std::unique_ptr<api::R
       return refusal == mvcc::Error::kNone;
     });
     if (refusal != mvcc::Error::kNone) return state_.Refuse(refusal, request, *to);
-    to->Ok({&response, 1}, ServedBy(*state_.facts()));
+    api::ResponseHeader header;
+    const std::size_t header_size = api::ReadResponseHeader(request.method, response, header);
+    std::string scoped;
+    PutIntField(scoped, api::kLeaseScopeField, ScopeOf(request).empty() ? 0 : 1);
+    const std::string_view pieces[] = {response.substr(0, header_size), scoped,
+                                       response.substr(header_size)};
+    to->Ok(pieces, ServedBy(*state_.facts()));
   };
   state_.etcd().Pass(request, std::move(replier), check);
 }
