@@ -343,6 +343,8 @@ RaftLog::Options Voter::LogOptions() const {
 void Voter::Wire(const raft::BootState& boot, std::unique_ptr<mvcc::Store> store,
                  std::unique_ptr<wal::Wal> wal) {
   tier_ = std::make_unique<node::StoreTier>(runtime_, std::move(store), TierOptions());
+  tier_->certificates().Watch(options_.attach_flags.tls(),
+                              {"--attach-cert", "", "--attach-cacert"});
   node::ReplicaCore& core = tier_->core();
   core.SetStaticMembers(StaticMembers());
   Rng rng(runtime_.host().RandomId());

@@ -61,8 +61,10 @@ Frontend::Frontend(const Options& options, Tier tier, metrics::Registry& metrics
 
 rpc::Server& Frontend::OpenServer(rpc::HttpHandler http) {
   health_.AddService("liveness", [http] { return http("/livez", "").status == 200; });
-  health_.AddService("serializable",
-                     [http] { return http("/readyz", "exclude=linearizable_read").status == 200; });
+  // Whoever asks this has a connection, which an expired certificate does not affect.
+  health_.AddService("serializable", [http] {
+    return http("/readyz", "exclude=linearizable_read&exclude=certificate").status == 200;
+  });
   server_ = std::make_unique<rpc::Server>(loop_, server_options_, grpc_metrics_.Observe(methods_),
                                           std::move(http));
   return *server_;

@@ -14,6 +14,7 @@ import grpc
 
 import harness
 from harness import coppicectl, eventually, http_get
+from cluster.certificates import Authority
 from support import stubs
 
 DAY = 86400
@@ -122,7 +123,7 @@ def when_all_expire_at_once_open_connections_go_on(cluster):
         for channel in channels:
             for method in ("Put", "Range"):
                 channel.unary_unary(f"/etcdserverpb.KV/{method}")(b"\x0a\x01k", timeout=harness.WAIT_S)
-            for service in (b"", b"\x0a\x08liveness"):
+            for service in (b"", b"\x0a\x08liveness", b"\x0a\x0cserializable"):
                 assert channel.unary_unary("/grpc.health.v1.Health/Check")(service, timeout=harness.WAIT_S) == SERVING
     all_serve()
     for name in names:
@@ -168,6 +169,19 @@ def a_plain_listener_keeps_a_node_ready_and_every_log_line_is_json(cluster):
     assert any(re.match(r'tls: the certificate "p1" in \S+ expired at', message) for message in messages), messages
 
 
+def the_files_for_an_attached_etcd_are_watched():
+    """Nothing listens at the address, which this test has reserved."""
+    with tempfile.TemporaryDirectory() as folder:
+        authority = Authority(folder)
+        redate(authority, "root", -2 * DAY, -DAY)
+        certificate, key = authority.certify("root")
+        flags = [f"--attach-etcd=https://{harness.HOST}:{harness.free_port()}", f"--attach-cert={certificate}",
+                 f"--attach-key={key}", f"--attach-cacert={authority.path('ca.pem')}"]
+        with harness.coppice(1, extra={"voter": flags}, ready=False) as cluster:
+            eventually(lambda: cluster.scrape("v1", required=False).series("coppice_certificate_invalid")
+                       == [({"flag": "--attach-cacert"}, 0), ({"flag": "--attach-cert"}, 1)])
+
+
 def main():
     results = harness.Results()
     with harness.coppice(1, 1, 1, tls=True) as cluster:
@@ -177,6 +191,7 @@ def main():
                      when_all_expire_at_once_open_connections_go_on, an_expired_client_ca_fails_readiness,
                      a_plain_listener_keeps_a_node_ready_and_every_log_line_is_json):
             results.case(case.__name__, case, cluster)
+    results.case("the files for an attached etcd are watched", the_files_for_an_attached_etcd_are_watched)
     return results.close()
 
 

@@ -19,6 +19,8 @@ class Flags {
   Status Resolve();
   // After Resolve. Snapshots are downloaded to `directory`. `host` outlives the voter.
   Options OptionsFor(process::Host& host, const std::string& directory) const;
+  // After Resolve. Null without https:// URLs.
+  const io::MakeStreamFilter& tls() const { return addresses_.grpc_tls; }
 
  private:
   Status OpenTls();
