@@ -198,7 +198,9 @@ def the_cookie_logs_in_unless_cross_site(cluster):
         assert read(node, f'token="{token}"', origin=f"http://{node.client}") == "served"
         assert read(node, "token=old", subprotocols=["Bearer", token]) == "served"
         assert "invalid auth token" in read(node, "token=old")
-        assert "user name is empty" in read(node, f"token={token}", origin="https://ui.test")
+        assert "user name is empty" in read(node, f"token={token}", origin="http://localhost:3000")
+    for node, status in ((voter, 403), (proxy, 200)):
+        assert post(node.client, "auth/authenticate", root, "-H", "Origin: https://ui.test")[0] == status
     assert read(learner, f"token={token}", origin="https://ui.test") == "served"
     assert "user name is empty" in post(voter.client, "kv/range", {"key": "aw=="}, "-b", f"token={token}")[1]
 
@@ -264,7 +266,7 @@ def main():
             run_on_every_tier(results, cluster, frequent_pings_are_allowed, the_stream_limit_is_announced,
                               the_gateway_is_off)
     flags = ["--grpc-keepalive-min-time=1h", "--bcrypt-cost=4"]
-    extra = {"voter": flags, "learner": flags + ["--cors=https://ui.test"], "proxy": flags}
+    extra = {"voter": flags, "learner": flags + ["--cors=https://ui.test"], "proxy": flags + ["--cors=*"]}
     with harness.coppice(1, 1, 1, extra=extra) as cluster:
         run_on_every_tier(results, cluster, probes_are_not_too_many_pings, probes_cost_a_large_read_no_round_trips)
         results.case("the cookie logs in unless cross-site", the_cookie_logs_in_unless_cross_site, cluster)

@@ -218,9 +218,9 @@ void AddConnectionFlags(CommandLine& line, rpc::ConnectionOptions& options) {
 void AddHttpFlags(CommandLine& line, rpc::HttpAccess& access) {
   line.Parsed(
       "--cors", "ORIGIN[,ORIGIN]",
-      "Origins of the web pages that may send HTTP and WebSocket requests; others are refused",
+      "Origins of the web pages that may send HTTP and WebSocket requests, or * for all",
       [&access](const std::string& list) { return std::string(access.SetOrigins(list).message()); },
-      "*");
+      "the node's own and localhost");
   line.Parsed(
       "--host-whitelist", "HOST[,HOST]",
       "Names and addresses accepted in the Host header of HTTP requests without TLS",

@@ -43,6 +43,20 @@ std::string CanonicalHost(std::string_view host) {
   return absl::AsciiStrToLower(ToAbsl(host));
 }
 
+bool IsLoopbackOrigin(std::string_view origin) {
+  if (!origin.starts_with("http://") && !origin.starts_with("https://")) return false;
+  const std::string host = CanonicalHost(origin.substr(origin.find("://") + 3));
+  return host == "localhost" || host == "127.0.0.1" || host == "::1";
+}
+
+bool IsOwnOrigin(std::string_view origin, std::string_view host, bool encrypted) {
+  const auto is_own = [&](std::string_view scheme) {
+    return CanonicalOrigin(origin) == CanonicalOrigin(fmt::format("{}://{}", scheme, host));
+  };
+  // A load balancer may have terminated TLS.
+  return is_own("https") || (!encrypted && is_own("http"));
+}
+
 }  // namespace
 
 Status HttpAccess::SetOrigins(std::string_view list) {
@@ -58,6 +72,7 @@ Status HttpAccess::SetOrigins(std::string_view list) {
                                     entry));
     }
   }
+  any_origin_ = origins.empty() && list.find('*') != std::string_view::npos;
   origins_ = std::move(origins);
   return OkStatus();
 }
@@ -77,9 +92,12 @@ Status HttpAccess::SetHosts(std::string_view list) {
   return OkStatus();
 }
 
-bool HttpAccess::AllowsOrigin(std::string_view origin) const {
-  return !checks_origins() ||
-         std::find(origins_.begin(), origins_.end(), CanonicalOrigin(origin)) != origins_.end();
+bool HttpAccess::AllowsOrigin(std::string_view origin, std::string_view host,
+                              bool encrypted) const {
+  if (origins_.empty()) {
+    return any_origin_ || IsLoopbackOrigin(origin) || IsOwnOrigin(origin, host, encrypted);
+  }
+  return std::find(origins_.begin(), origins_.end(), CanonicalOrigin(origin)) != origins_.end();
 }
 
 bool HttpAccess::AllowsHost(std::string_view host) const {
@@ -91,12 +109,8 @@ bool HttpAccess::AllowsHost(std::string_view host) const {
 bool HttpAccess::TrustsCookies(std::string_view origin, std::string_view host,
                                bool encrypted) const {
   if (origin.empty()) return true;
-  if (checks_origins()) return AllowsOrigin(origin);
-  const auto is_own = [&](std::string_view scheme) {
-    return CanonicalOrigin(origin) == CanonicalOrigin(fmt::format("{}://{}", scheme, host));
-  };
-  // A load balancer may have terminated TLS.
-  return is_own("https") || (!encrypted && is_own("http"));
+  return origins_.empty() ? IsOwnOrigin(origin, host, encrypted)
+                          : AllowsOrigin(origin, host, encrypted);
 }
 
 }  // namespace coppice::rpc

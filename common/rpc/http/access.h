@@ -10,18 +10,19 @@ namespace coppice::rpc {
 
 // HttpAccess decides which web pages may use the HTTP endpoints of a client port (--cors), and
 // under which host names (--host-whitelist, against DNS rebinding), and whether those endpoints
-// include the JSON gateway (--enable-grpc-gateway). It allows all by default.
+// include the JSON gateway (--enable-grpc-gateway). By default it allows every host, but of the web
+// pages only the node's own and those on the browser's machine.
 // Thread: any, once it is set up.
 class HttpAccess {
  public:
-  // Both take a comma-separated list. An empty list, or one that contains "*", allows all.
+  // Both take a comma-separated list. An empty list is the default, and one with "*" allows all.
   Status SetOrigins(std::string_view list);
   Status SetHosts(std::string_view list);
 
-  bool checks_origins() const { return !origins_.empty(); }
+  bool checks_origins() const { return !any_origin_; }
   bool checks_hosts() const { return !hosts_.empty(); }
   // `origin` is an Origin header. Case and the scheme's default port are ignored.
-  bool AllowsOrigin(std::string_view origin) const;
+  bool AllowsOrigin(std::string_view origin, std::string_view host, bool encrypted) const;
   // `host` is a Host header. Case and the port are ignored.
   bool AllowsHost(std::string_view host) const;
   // Returns whether a request's cookies may authenticate it. A browser adds them whichever page
@@ -31,6 +32,7 @@ class HttpAccess {
   bool serves_gateway = true;
 
  private:
+  bool any_origin_ = false;
   std::vector<std::string> origins_;
   std::vector<std::string> hosts_;
 };

@@ -46,7 +46,7 @@ bool CheckAccess(const HttpAccess& access, const MetadataKeys& keys, const Route
     if (input.origin.empty()) return true;
     // Omitting the CORS headers is not enough: browsers send a text/plain POST or a WebSocket
     // handshake without a preflight.
-    if (!access.AllowsOrigin(input.origin)) {
+    if (!access.AllowsOrigin(input.origin, input.host, input.encrypted)) {
       RefuseRoute(
           403,
           fmt::format("origin {} is not allowed: add it to --cors\n", QuoteHeader(input.origin)),

@@ -15,11 +15,11 @@ using ::testing::Pair;
 TEST(HttpAccess, OriginsMatchExactlyExceptForCaseAndDefaultPort) {
   HttpAccess access;
   ASSERT_TRUE(access.SetOrigins("https://UI.test:443, http://[::1]:3000/").ok());
-  EXPECT_TRUE(access.AllowsOrigin("https://ui.test"));
-  EXPECT_TRUE(access.AllowsOrigin("http://[::1]:3000"));
+  EXPECT_TRUE(access.AllowsOrigin("https://ui.test", "db.test", false));
+  EXPECT_TRUE(access.AllowsOrigin("http://[::1]:3000", "db.test", false));
   for (const char* origin : {"http://ui.test", "https://ui.test:80", "https://ui.test.other.test",
                              "http://[::1]", "null", "*"}) {
-    EXPECT_FALSE(access.AllowsOrigin(origin)) << origin;
+    EXPECT_FALSE(access.AllowsOrigin(origin, "db.test", false)) << origin;
   }
 }
 
@@ -34,11 +34,25 @@ TEST(HttpAccess, HostsMatchWithAnyPort) {
   }
 }
 
-TEST(HttpAccess, AnEmptyListOrAStarAllowsAll) {
-  for (const char* list : {"", "*", "a,*"}) {
+TEST(HttpAccess, ByDefaultOnlyTheOwnAndLoopbackOriginsAreAllowed) {
+  HttpAccess access;
+  ASSERT_TRUE(access.SetOrigins("").ok() && access.SetHosts("").ok());
+  EXPECT_TRUE(access.AllowsHost("any.test"));
+  for (const char* origin :
+       {"http://db.test:2379", "http://localhost:3000", "https://127.0.0.1", "http://[::1]:80"}) {
+    EXPECT_TRUE(access.AllowsOrigin(origin, "db.test:2379", false)) << origin;
+  }
+  for (const char* origin :
+       {"https://ui.test", "http://db.test", "http://localhost.ui.test", "null"}) {
+    EXPECT_FALSE(access.AllowsOrigin(origin, "db.test:2379", false)) << origin;
+  }
+}
+
+TEST(HttpAccess, AStarAllowsAll) {
+  for (const char* list : {"*", "a,*"}) {
     HttpAccess access;
     ASSERT_TRUE(access.SetOrigins(list).ok() && access.SetHosts(list).ok());
-    EXPECT_TRUE(access.AllowsOrigin("null") && access.AllowsHost(""));
+    EXPECT_TRUE(access.AllowsOrigin("null", "db.test", false) && access.AllowsHost(""));
   }
 }
 
@@ -77,6 +91,8 @@ struct Routing : testing::Test {
 };
 
 TEST_F(Routing, OnlyListedOriginsAndClientsWithoutOneAreServed) {
+  EXPECT_EQ(Route().response.status, 403);
+  ASSERT_TRUE(options.http_access->SetOrigins("*").ok());
   EXPECT_THAT(Route().headers, Contains(Pair("Access-Control-Allow-Origin", "*")));
   ASSERT_TRUE(options.http_access->SetOrigins("https://ui.test").ok());
   EXPECT_THAT(Route().headers, Contains(Pair("Access-Control-Allow-Origin", "https://ui.test")));
