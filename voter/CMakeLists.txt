@@ -94,7 +94,7 @@ coppice_test(attach_test
   SOURCES attach/checks_test.cc attach/copier_test.cc attach/cutover_machine_test.cc
           attach/connections_test.cc attach/fence_test.cc attach/unreadable_test.cc
           attach/monitor_test.cc attach/barrier_test.cc attach/users_test.cc
-          attach/member_check_test.cc attach/follower_test.cc
+          attach/member_check_test.cc attach/follower_test.cc attach/snapshot_test.cc
   DEPS voter mvcc_testing)
 
 coppice_test(stamper_test

@@ -183,7 +183,7 @@ void RaftLog::TakeInput(Time now, Input input) {
     if (busy || !ProposeOwn(RecordKind::kCommand, std::move(payload))) break;  // they come again
   }
   for (node::MemberQuestion& question : input.members) changes_.Ask(std::move(question));
-  if (!input.etcd.empty()) attach_.Ask(std::move(input.etcd));
+  attach_.Take(input);
   if (input.move_leader) driver_.Input(raft::TransferLeadership{*input.move_leader});
   for (const ReadGate::SendRound& round : input.rounds) SendRound(round);
   if (!input.renewals.empty()) leader_link_.SendRenewals(input.renewals);

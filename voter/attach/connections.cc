@@ -4,6 +4,7 @@
 #include <memory>
 #include <utility>
 
+#include "common/base/mutant.h"
 #include "etcd/rpc.pb.h"
 #include "voter/attach/fence.h"
 
@@ -39,6 +40,7 @@ Connection& Connections::Open(std::size_t endpoint) {
   context_.out.connect.emplace_back(connection.link, endpoint);
   open_at_[endpoint] = kNever;
   connection.ping.silent_since = context_.now;
+  connection.continuous = COPPICE_MUTANT(kTrustNewConnection);
   connection.calls.LogIn([&connection] { connection.ping.due = connection.read.due = 0; });
   return connection;
 }
@@ -60,18 +62,33 @@ void Connections::Send(Connection& connection, Probe& probe) {
   request.set_linearizable(&probe == &connection.read);
   connection.calls.Ask<etcdserverpb::MemberListResponse>(
       api::Method::kMemberList, request,
-      [this, &connection, end](auto& list) {
+      [this, &connection, end, linearizable = request.linearizable(),
+       sent_at = context_.now](auto& list) {
         const std::uint64_t known = context_.replica.state.etcd_cluster;
         const bool ours = known == 0 || known == list.header().cluster_id();
         connection.members = ours ? MemberIdsOf(list) : std::set<std::uint64_t>();
         connection.member = list.header().member_id();
         end(ours);
+        if (!ours) return;
+        connection.answered_at = std::min(connection.answered_at, context_.now);
+        if (linearizable && connection.continuous) Witness(sent_at);
       },
       [this, &connection, end](const Status& status) {
         end(false);
         if (IsLost(status)) Retire(connection, Printable(std::string(MessageOf(status))));
         return true;
       });
+}
+
+// The other members can keep their quorum after one was restarted with --force-new-cluster. That
+// one lists fewer members.
+void Connections::Witness(Time sent_at) {
+  for (Connection& connection : all_) {
+    if (connection.continuous || connection.answered_at >= sent_at) continue;
+    connection.continuous = std::ranges::none_of(all_, [&](const Connection& other) {
+      return Responds(other) && other.members.size() > connection.members.size();
+    });
+  }
 }
 
 // This lets a voter serve as soon as it is elected, even if etcd's log is congested by then. It
@@ -303,14 +320,18 @@ bool Connections::Renew(const std::string& request, LinkId except, const Calls::
 }
 
 Connection& Connections::Choose(std::size_t endpoint) {
+  Connection* unproven = nullptr;
   Connection* fallback = nullptr;
   for (std::size_t i = 0; i < open_at_.size(); ++i) {
     for (Connection& each : all_) {
       if (each.endpoint != (endpoint + i) % open_at_.size() || !each.lost.empty()) continue;
-      if (Answers(each) && !Overtaken(each, kProbeInterval)) return each;
+      const bool works = Answers(each) && !Overtaken(each, kProbeInterval);
+      if (works && each.continuous) return each;
+      if (works && unproven == nullptr) unproven = &each;
       if (i == 0) fallback = &each;
     }
   }
+  if (unproven != nullptr) return *unproven;
   return fallback != nullptr ? *fallback : Open(endpoint);
 }
 

@@ -37,7 +37,11 @@ struct Connection {
   Probe read;  // it also applies entries, which depends on etcd's disks; only at the leader
   // etcd's members, as this one last listed them. Empty if it belongs to another cluster.
   std::set<std::uint64_t> members;
-  std::uint64_t member = 0;  // this one's ID
+  std::uint64_t member = 0;   // this one's ID
+  Time answered_at = kNever;  // when it first answered a probe with etcd's cluster ID
+  // It leads to the etcd whose history the store has. That lasts, because a restore ends every
+  // connection. The Copier sets it after a comparison, and Connections::Witness without one.
+  bool continuous = false;
 };
 
 // Connections keeps a voter connected to every etcd member, whether it leads or not, and probes
@@ -62,7 +66,11 @@ class Connections {
   void Step(bool leads, LinkId in_use);
   Time NextDeadline() const;
 
-  // Returns the first member from `endpoint` on that answers. If none does, it returns that one.
+  // The etcd whose history the store has answered a linearizable read that was sent at `sent_at`.
+  // So a member that had answered before then was not restored.
+  void Witness(Time sent_at);
+  // Returns the first member from `endpoint` on that answers, and prefers those that are
+  // continuous. If none answers, it returns that one.
   Connection& Choose(std::size_t endpoint);
   // Whether another member has answered a probe that was sent `margin` after this one fell silent
   // or lost its leader. A timeout would also fire when all members are slow.

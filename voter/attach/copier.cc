@@ -18,35 +18,16 @@ constexpr Micros kWatchSilenceMax = 10 * kSecond;
 // for that compaction, so it cannot be held for long.
 constexpr Micros kCompactionHold = 2 * kSecond;
 
-// A compaction at that revision may have left etcd with only some of its rows.
-StatusOr<bool> StoreHasRows(const mvcc::Store& store, const Feed::Spooled& theirs) {
-  std::vector<mvcc::EventBatchPtr> batches;
-  Revision next = 0;
-  const mvcc::Error error =
-      store.ScanHistory(theirs.revision, theirs.revision, 1, /*with_prev=*/false, batches, next);
-  if (error != mvcc::Error::kNone) return api::ToStatus(error);
-  auto wanted = theirs.rows.begin();
-  for (const mvcc::EventBatchPtr& batch : batches) {
-    for (const mvcc::Event& event : batch->events) {
-      if (wanted == theirs.rows.end()) break;
-      mvcc::MirrorRow ours = RowOf(*event.record);
-      ours.sub = wanted->sub;
-      if (ours == *wanted) ++wanted;
-    }
-  }
-  return wanted == theirs.rows.end();
-}
-
 }  // namespace
 
-Copier::Copier(Context& context, Calls& calls, const Barrier& barrier, const mvcc::Store& store,
-               const Limits& limits)
-    : context_(context),
-      calls_(calls),
-      barrier_(barrier),
-      store_(store),
-      limits_(limits),
-      live_(context, calls, limits.spool_bytes, {}) {}
+Copier::Copier(const Environment& environment)
+    : context_(environment.context),
+      connection_(environment.connection),
+      calls_(environment.calls),
+      barrier_(environment.barrier),
+      store_(environment.store),
+      limits_(environment.limits),
+      live_(context_, calls_, limits_.spool_bytes, {}) {}
 
 void Copier::Begin() {
   const Replica& replica = context_.replica;
@@ -60,27 +41,75 @@ void Copier::Begin() {
       replica.mode() == mvcc::AttachMode::kLoading || compaction > replica.revision) {
     COPPICE_LOG(kInfo, "attach: loading a snapshot of etcd, from revision {} to {} or later",
                 replica.revision, gap_end_);
-    loader_.emplace(context_, calls_, store_, limits_, gap_end_);
-    return;
+    loads_ = true;
+    ++context_.loads;
+  } else if (gap > 0) {
+    gap_.emplace(context_, calls_, limits_.spool_bytes, Feed::Span{replica.revision + 1, gap_end_});
   }
-  if (replica.revision > std::max<Revision>(compaction, 1)) overlap_ = Overlap::kAwaited;
-  const Revision first = replica.revision + (overlap_ == Overlap::kNone ? 1 : 0);
-  if (first > gap_end_) return;
-  gap_.emplace(context_, calls_, limits_.spool_bytes, Feed::Span{first, gap_end_});
+  if (loads_ || !connection_.continuous) Download();
 }
 
-void Copier::CheckOverlap() {
-  overlap_ = Overlap::kComparing;
-  const auto theirs = std::make_shared<Feed::Spooled>(gap_->Pop());
-  const auto same = std::make_shared<StatusOr<bool>>();
-  calls_.Run([same, theirs, &store = store_] { *same = StoreHasRows(store, *theirs); },
-             [this, same, revision = theirs->revision] {
-               if (!same->ok()) return calls_.Fail(std::string(MessageOf(same->status())));
-               if (!**same) {
-                 return calls_.Diverge(fmt::format("etcd's revision {} has changed", revision));
-               }
-               overlap_ = Overlap::kNone;
-             });
+void Copier::Download() {
+  download_ = Snapshot::Fetch(calls_, activity_, [this](const StatusOr<Snapshot::Ptr>& fetched) {
+    if (download_ == 0) return;
+    if (!fetched.ok()) return calls_.Fail(api::Method::kSnapshot, fetched.status());
+    const mvcc::Attachment& state = context_.replica.state;
+    const Revision revision = (*fetched)->revision();
+    if (revision < std::max({gap_end_, state.staged_revision, state.staged_compaction})) {
+      return calls_.Fail("its snapshot is older than what it has sent before");
+    }
+    COPPICE_LOG(kInfo, "attach: downloaded and verified the snapshot of revision {}", revision);
+    snapshot_ = *fetched;
+  });
+}
+
+// Returns whether the store may change. Rows that an earlier session has staged cannot be read, so
+// a second comparison follows the end of their load.
+bool Copier::Compare() {
+  const Replica& replica = context_.replica;
+  if (comparing_) return false;
+  if (connection_.continuous || (loads_ && compared_ == replica.revision) || loader_) return true;
+  if (snapshot_ == nullptr) return false;
+  comparing_ = true;
+  activity_ = "comparing the copy with etcd's snapshot";
+  const auto found = std::make_shared<StatusOr<std::string>>();
+  const auto compare = [found, snapshot = snapshot_, &store = store_, last = replica.revision,
+                        first = replica.compaction] {
+    *found = snapshot->CompareHistory(store, first, last);
+  };
+  calls_.Run(compare, [this, found, &replica] {
+    if (!found->ok()) {
+      return calls_.Fail(
+          fmt::format("the copy could not be compared with it: {}", MessageOf(found->status())));
+    }
+    if (!(*found)->empty()) return calls_.Diverge(**found);
+    comparing_ = false;
+    compared_ = replica.revision;
+    if (replica.state.staged_revision != 0 || replica.state.staged_compaction != 0) return;
+    connection_.continuous = true;
+    if (compared_ == 1) return;
+    COPPICE_LOG(kInfo, "attach: the copy equals etcd through revision {}", compared_);
+  });
+  return false;
+}
+
+// Returns whether the snapshot has done its part. One that was only to be compared is not needed
+// once another member has made the connection continuous.
+bool Copier::Load(Proposer& log) {
+  if (loads_) {
+    if (snapshot_ == nullptr) return false;
+    if (!loader_) loader_.emplace(context_, calls_, store_, limits_, snapshot_);
+    if (!loader_->Step(log)) return false;
+    loader_.reset();
+    loads_ = false;
+    if (!Compare()) return false;
+  }
+  if (!activity_.empty()) {
+    if (snapshot_ == nullptr) calls_.Cancel(std::exchange(download_, 0));
+    snapshot_ = nullptr;
+    activity_.clear();
+  }
+  return true;
 }
 
 void Copier::CheckSilence() {
@@ -105,18 +134,16 @@ void Copier::Step(Proposer& log, bool may_copy) {
                  [this] { hold_ = hold_ == Hold::kHolding ? Hold::kNone : hold_; });
   }
   if (!began_ && received() != 0) Begin();
-  if (overlap_ == Overlap::kAwaited && !gap_->empty()) CheckOverlap();
-  if (!began_ || overlap_ != Overlap::kNone || !calls_.failure().empty()) return;
+  if (!began_ || !calls_.failure().empty() || !Compare()) return;
   if (!may_copy) {
     // A compaction may end the shortage of memory that has paused the copy.
     mvcc::MirrorOp op;
     op.compaction = CompactionDue(context_.replica.revision);
-    const bool loading = loader_ || context_.replica.mode() == mvcc::AttachMode::kLoading;
+    const bool loading = loads_ || context_.replica.mode() == mvcc::AttachMode::kLoading;
     if (op.compaction != 0 && !loading) log.Propose(std::move(op));
     return;
   }
-  if (loader_ && !loader_->Step(log)) return;
-  loader_.reset();
+  if (!Load(log)) return;
   if (gap_ && !gap_->open() && context_.replica.revision >= gap_end_) gap_.reset();
   Copy(gap_ ? *gap_ : live_, log);
   CheckSilence();

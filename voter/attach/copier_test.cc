@@ -18,6 +18,7 @@ class CopierTest : public testing::Test {
   CopierTest() {
     context_.replica.state.mode = mvcc::AttachMode::kFollowing;
     context_.replica.revision = 1;
+    connection_.continuous = true;
     etcdserverpb::WatchResponse created;
     created.mutable_header()->set_revision(1);
     created.set_created(true);
@@ -48,7 +49,8 @@ class CopierTest : public testing::Test {
   Barrier barrier_{context_, calls_};
   Proposer log_{context_};
   mvcc::testing::Harness store_{std::make_unique<mvcc::testing::MemoryPlace>()};
-  Copier copier_{context_, calls_, barrier_, store_.store(), limits_};
+  Connection connection_{context_, options_, 0};
+  Copier copier_{{context_, connection_, calls_, barrier_, store_.store(), limits_}};
   const CallId watch_ = std::exchange(context_.out.calls, {}).at(0).id;
 };
 

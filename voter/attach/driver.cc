@@ -71,6 +71,11 @@ void Driver::Appended(std::span<const EntryPtr> entries) {
   stale_ = stale_ || newest_change_ != before;
 }
 
+// A leader completes a round only after a barrier on a continuous connection.
+void Driver::RoundCompleted(Time sent_at) {
+  connections_->Witness(sent_at);
+}
+
 void Driver::Ask(std::vector<node::EtcdQuestion> questions) {
   std::move(questions.begin(), questions.end(), std::back_inserter(input_.questions));
   stale_ = true;

@@ -6,6 +6,8 @@
 #include <memory>
 #include <optional>
 #include <span>
+#include <utility>
+#include <vector>
 
 #include "common/base/metrics.h"
 #include "common/io/turns.h"
@@ -61,7 +63,11 @@ class Driver {
   void RoundBegan(std::uint64_t id) {
     if (attached_) input_.rounds.push_back(id);
   }
-  void Ask(std::vector<node::EtcdQuestion> questions);
+  // Takes the questions for etcd, and notes this voter's completed rounds, at whichever leader.
+  void Take(node::Log::Input& input) {
+    if (attached_ && input.round_confirmed != 0) RoundCompleted(input.round_confirmed);
+    if (!input.etcd.empty()) Ask(std::move(input.etcd));
+  }
   // After each step of Raft. While attached, it takes the confirmed rounds out of `done`.
   void Step(Time now, voter::RaftDriver::Output& done, node::Log::Output& output) {
     if (HasWork() || attached_ || follower_ != nullptr || !links_.empty()) {
@@ -73,6 +79,8 @@ class Driver {
   void Stop();
 
  private:
+  void RoundCompleted(Time sent_at);
+  void Ask(std::vector<node::EtcdQuestion> questions);
   void StepAttached(Time now, voter::RaftDriver::Output& done, node::Log::Output& output);
   void StepFollower(Input input, const voter::RaftDriver::Output& done);
   void CheckReach(bool leads);

@@ -75,7 +75,6 @@ void Follower::Step(Input input) {
 }
 
 void Follower::BeginSession() {
-  loads_before_ = context_.loads;
   Connection& connection = connections_.Choose(next_endpoint_);
   Session& session = session_.emplace(context_, options_, store_, own_cluster_, connection);
   if (connection.ping.works && context_.replica.mode() != mvcc::AttachMode::kNone) {
@@ -87,8 +86,7 @@ void Follower::BeginSession() {
 
 void Follower::CheckConnection(Session& session) {
   if (!session.connection.lost.empty()) return session.calls.Fail(session.connection.lost);
-  const bool loads =
-      context_.loads > loads_before_ && session.copier && !session.copier->caught_up();
+  const bool loads = session.copier && session.copier->uses_snapshot();
   const bool has_snapshot = loads || (cutover_.running() && !cutover_.holds_writes());
   if (connections_.Overtaken(session.connection, has_snapshot ? kHungLoadAfter : kHungAfter)) {
     session.calls.Fail("it does not answer, and another member does");
@@ -124,7 +122,8 @@ void Follower::StepSession(Session& session) {
     if (session.relays()) relayed_at_ = context_.now;
     if (!session.copier && session.relays() && session.barrier.has_mark() &&
         context_.now >= copy_at_) {
-      session.copier.emplace(context_, session.calls, session.barrier, store_, options_.limits);
+      session.copier.emplace(Copier::Environment{context_, session.connection, session.calls,
+                                                 session.barrier, store_, options_.limits});
     }
   }
   if (session.copier) {
@@ -179,14 +178,14 @@ void Follower::EndSession() {
   }
   healthy_since_ = kNever;
   connect_at_ = context_.now + kReconnect.After(failures_++ / options_.endpoints.size());
-  if (context_.loads > loads_before_ && !session.copier->caught_up()) {
+  if (session.copier && session.copier->uses_snapshot()) {
     copy_at_ = context_.now + reload_.Next();
   }
   const Connection* const faster = connections_.FasterLeader(session.connection, kHungAfter);
   next_endpoint_ =
       faster != nullptr ? faster->endpoint : (session.endpoint + 1) % options_.endpoints.size();
   const bool hung = connections_.Overtaken(session.connection, kHungAfter);
-  rounds_.ConnectionEnded(session.check.passed());
+  rounds_.ConnectionEnded(session.check.passed() && session.connection.continuous);
   DropSession();
   if (hung) relay_.WithdrawRenewals();
   cutover_.ConnectionEnded(why);
@@ -276,6 +275,10 @@ void Follower::AnswerSurveys(const std::vector<coppice::EtcdMemberUse>& uses) {
 std::string Follower::Problem() const {
   const Replica& replica = context_.replica;
   if (replica.mode() == mvcc::AttachMode::kDiverged) return replica.state.reason;
+  if (session_ && session_->copier && session_->copier->compares() && !cut_off_) {
+    return "no connection to etcd has lasted, so linearizable reads and watches wait until the "
+           "copy has been compared with it";
+  }
   if (!failure_.empty() || !session_ || replica.mode() == mvcc::AttachMode::kOwn) return failure_;
   if (cut_off_ && session_->relays()) return "no member of etcd answers";
   if (!replica.memory_shortage.empty()) return "copying is paused: " + replica.memory_shortage;
@@ -326,7 +329,7 @@ Follower::Figures Follower::figures() const {
   Figures figures{
       .barriers = context_.barriers, .loads = context_.loads, .writes = context_.writes};
   if (replica.mode() >= mvcc::AttachMode::kOwn) return figures;
-  figures.connected = session_ && session_->usable() && !cut_off_;
+  figures.connected = session_ && session_->relays() && session_->copier && !cut_off_;
   figures.etcd_revision = replica.revision;
   figures.space = context_.etcd;
   if (session_ && session_->copier) {

@@ -87,8 +87,7 @@ class Follower {
   // The session sends barriers while its member is still being checked. Only one that follows a
   // healthy session does, because a restored etcd can fail a barrier before the check has decided.
   bool asks_early_ = false;
-  Backoff reload_{kSecond, 128 * kSecond};  // each load costs etcd a snapshot
-  std::uint64_t loads_before_ = 0;          // the session
+  Backoff reload_{kSecond, 128 * kSecond};  // each load or comparison costs etcd a snapshot
   std::vector<std::string> logged_;         // the last failure of each endpoint
   std::string failure_;                     // the last of all; empty once a session has caught up
   std::string divergence_;                  // to be logged

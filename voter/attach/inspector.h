@@ -13,9 +13,9 @@
 
 namespace coppice::attach {
 
-// Inspector looks for a restored etcd during a session. It records by how much etcd's applied index
-// leads its revision, for the next MemberCheck, and compares hashes after each compaction. Equal
-// keys can have different hashes, so a comparison with a snapshot decides. Pure.
+// Inspector looks for differences from etcd during a session. It records by how much etcd's applied
+// index leads its revision, for the next MemberCheck, and compares hashes after each compaction.
+// Equal keys can have different hashes, so a comparison with a snapshot decides. Pure.
 class Inspector {
  public:
   Inspector(Context& context, Calls& calls, Barrier& barrier, const mvcc::Store& store,

@@ -7,8 +7,6 @@
 #include <memory>
 #include <utility>
 
-#include "common/base/log.h"
-
 namespace coppice::attach {
 
 mvcc::AttachOp StagingOp(const Replica& replica) {
@@ -25,35 +23,28 @@ mvcc::AttachOp EndOfLoad(const Replica& replica, Revision revision) {
 }
 
 Loader::Loader(Context& context, Calls& calls, const mvcc::Store& store, const Limits& limits,
-               Revision revision_min)
-    : context_(context), calls_(calls), store_(store), limits_(limits) {
-  ++context_.loads;
-  Snapshot::Fetch(calls_, activity_, [this, revision_min](const StatusOr<Snapshot::Ptr>& fetched) {
-    if (!fetched.ok()) return calls_.Fail(api::Method::kSnapshot, fetched.status());
-    Opened(*fetched, revision_min);
-  });
-}
-
-void Loader::Opened(const Snapshot::Ptr& snapshot, Revision revision_min) {
+               Snapshot::Ptr snapshot)
+    : context_(context),
+      calls_(calls),
+      store_(store),
+      limits_(limits),
+      snapshot_(std::move(snapshot)) {
   const Replica& replica = context_.replica;
   const mvcc::Attachment& state = replica.state;
-  if (snapshot->revision() <
-      std::max({revision_min, state.staged_revision, state.staged_compaction})) {
-    return calls_.Fail("its snapshot is older than what it has sent before");
-  }
-  snapshot_ = snapshot;
-  COPPICE_LOG(kInfo, "attach: downloaded and verified the snapshot of revision {}",
-              snapshot->revision());
   const mvcc::RowId after = std::max(mvcc::RowId{replica.revision, UINT32_MAX},
                                      mvcc::RowId{state.staged_revision, state.staged_sub});
-  if (snapshot->compaction() <= replica.revision) return ReadRows(after);
+  if (snapshot_->compaction() <= replica.revision) {
+    ReadRows(after);
+    return;
+  }
   const auto deleted = std::make_shared<StatusOr<std::vector<std::string>>>();
-  calls_.Run([deleted, snapshot, &store = store_] { *deleted = snapshot->DeletedKeys(store); },
-             [this, deleted, after] {
-               if (!deleted->ok()) return calls_.Fail(api::Method::kSnapshot, deleted->status());
-               erase_ = *std::move(*deleted);
-               ReadRows(after);
-             });
+  calls_.Run(
+      [deleted, snapshot = snapshot_, &store = store_] { *deleted = snapshot->DeletedKeys(store); },
+      [this, deleted, after] {
+        if (!deleted->ok()) return calls_.Fail(api::Method::kSnapshot, deleted->status());
+        erase_ = *std::move(*deleted);
+        ReadRows(after);
+      });
 }
 
 void Loader::ReadRows(mvcc::RowId after) {

@@ -18,27 +18,26 @@ mvcc::AttachOp EndOfLoad(const Replica& replica, Revision revision);
 // away and then the rows, and continues what an earlier load has staged. Pure.
 class Loader {
  public:
-  // Starts the download. The snapshot must have `revision_min`.
+  // The snapshot must have all that the store has, or has staged.
   Loader(Context& context, Calls& calls, const mvcc::Store& store, const Limits& limits,
-         Revision revision_min);
+         Snapshot::Ptr snapshot);
 
   // Requires an idle proposer. Returns true once the load is applied.
   bool Step(Proposer& log);
   const std::string& activity() const { return activity_; }
 
  private:
-  void Opened(const Snapshot::Ptr& snapshot, Revision revision_min);
   void ReadRows(mvcc::RowId after);
 
   Context& context_;
   Calls& calls_;
   const mvcc::Store& store_;
   const Limits& limits_;
-  Snapshot::Ptr snapshot_;
+  const Snapshot::Ptr snapshot_;
   std::vector<std::string> erase_;
   std::optional<std::vector<mvcc::MirrorRow>> rows_;  // the next ones; none: they are being read
   bool ended_ = false;
-  std::string activity_;
+  std::string activity_ = "reading the snapshot of etcd";
 };
 
 }  // namespace coppice::attach

@@ -14,8 +14,9 @@ namespace coppice::attach {
 std::string WhyUnsupported(std::string_view version);
 
 // MemberCheck verifies, at the start of a session, that its connection leads to a voting member of
-// the etcd whose history the store has. A restored etcd can keep its IDs and overtake the store,
-// but its applied index then leads its revision by less than before.
+// the etcd with the store's cluster ID. It also finds most restores before any write is passed on:
+// a restored etcd can keep its IDs and overtake the store, but its applied index then tends to lead
+// its revision by less than before. Only Connection::continuous excludes a restore.
 //
 // Neither the revision nor that lead falls otherwise, so one Status can pass a member, without
 // etcd's log. Only a divergence needs proof that the member is up to date. Failures go to `calls`.

@@ -30,7 +30,7 @@ struct Session {
 
   // Whether writes and lease calls may rely on this member, and whether reads may too.
   bool relays() const { return check.passed() && users.fresh() && calls.failure().empty(); }
-  bool usable() const { return relays() && copier.has_value(); }
+  bool usable() const { return relays() && copier.has_value() && connection.continuous; }
 
   Connection& connection;
   const std::size_t endpoint;

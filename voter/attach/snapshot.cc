@@ -2,6 +2,7 @@
 
 #include <fmt/format.h>
 
+#include <algorithm>
 #include <utility>
 
 #include "absl/container/flat_hash_map.h"
@@ -17,10 +18,17 @@ namespace {
 
 constexpr Micros kDownloadSilenceMax = 30 * kSecond;
 constexpr std::int64_t kPageKeys = 256;
+constexpr std::size_t kPageRows = 4096;
+constexpr std::uint32_t kKvsField = 2;          // of RangeResponse
 constexpr std::uint32_t kModRevisionField = 3;  // of mvccpb.KeyValue
 
 Status BadSnapshotRow() {
   return MakeStatus(StatusCode::kDataLoss, "a row of etcd's snapshot is malformed");
+}
+
+// Ends a scan early.
+Status EnoughRows() {
+  return MakeStatus(StatusCode::kOutOfRange, "enough");
 }
 
 // The encoded KeyValue of each key as of `revision`. It is empty for a deleted key.
@@ -40,25 +48,8 @@ StatusOr<KeyValues> KeyValuesAt(const backup::BoltReader& bolt, Revision revisio
   return found;
 }
 
-// Calls `visit` with each encoded KeyValue of the store, until it returns false.
-template <typename Visit>
-Status VisitStoreKeys(const mvcc::Store& store, mvcc::RangeOp op, Visit visit) {
-  op.range = {.begin = std::string(1, '\0'), .end = {}, .unbounded = true};
-  op.limit = kPageKeys;
-  for (bool more = true; more;) {
-    mvcc::RangeResult page;
-    mvcc::Error error = mvcc::Error::kNone;
-    store.Visit([&](const mvcc::ReadView& view) { error = store.Range(view, op, page, nullptr); });
-    if (error != mvcc::Error::kNone) return api::ToStatus(error);
-    std::string_view last;
-    more = VisitFields(page.kvs, [&](std::uint32_t, std::uint64_t, std::string_view kv) {
-      last = BytesFieldOf(kv, 1);
-      return visit(last, kv);
-    });
-    more = more && page.more;
-    op.range.begin = std::string(last) + '\0';
-  }
-  return OkStatus();
+mvcc::KeyRange AllKeysRange() {
+  return {.begin = std::string(1, '\0'), .end = {}, .unbounded = true};
 }
 
 // The two sides order the fields differently.
@@ -69,7 +60,18 @@ bool SameKeyValue(std::string_view ours, std::string_view theirs) {
   return BytesFieldOf(ours, 5) == BytesFieldOf(theirs, 5);
 }
 
-}  // namespace
+bool SameRow(const mvcc::Record& ours, const mvcc::Record& theirs) {
+  return ours.id() == theirs.id() && ours.key() == theirs.key() && ours.value() == theirs.value() &&
+         ours.create_revision() == theirs.create_revision() && ours.version() == theirs.version() &&
+         ours.lease() == theirs.lease();
+}
+
+Status ReadStoreRange(const mvcc::Store& store, const mvcc::RangeOp& op, mvcc::RangeResult& out) {
+  mvcc::Error error = mvcc::Error::kNone;
+  out.kvs.clear();
+  store.Visit([&](const mvcc::ReadView& view) { error = store.Range(view, op, out, nullptr); });
+  return error == mvcc::Error::kNone ? OkStatus() : api::ToStatus(error);
+}
 
 mvcc::MirrorRow RowOf(const mvcc::Record& record) {
   return {std::string(record.key()),
@@ -80,6 +82,8 @@ mvcc::MirrorRow RowOf(const mvcc::Record& record) {
           record.version(),
           record.lease()};
 }
+
+}  // namespace
 
 CallId Snapshot::Fetch(Calls& calls, std::string& activity,
                        std::function<void(StatusOr<Ptr>)> done) {
@@ -112,7 +116,7 @@ StatusOr<std::vector<mvcc::MirrorRow>> Snapshot::RowsAfter(mvcc::RowId after,
   std::vector<mvcc::MirrorRow> rows;
   std::size_t bytes = 0;
   const auto add = [&](std::string_view key, std::string_view value) {
-    if (bytes >= bytes_max) return MakeStatus(StatusCode::kOutOfRange, "enough");
+    if (bytes >= bytes_max) return EnoughRows();
     mvcc::RowId id;
     bool tombstone = false;
     if (!backup::ParseEtcdKey(key, id, tombstone)) return BadSnapshotRow();
@@ -131,34 +135,97 @@ StatusOr<std::vector<std::string>> Snapshot::DeletedKeys(const mvcc::Store& stor
   std::vector<std::string> deleted;
   if (store.KeyCount() == 0) return deleted;
   COPPICE_ASSIGN_OR_RETURN(const KeyValues theirs, KeyValuesAt(reader_.bolt(), compaction()));
-  COPPICE_RETURN_IF_ERROR(
-      VisitStoreKeys(store, {.keys_only = true}, [&](std::string_view key, std::string_view kv) {
-        const auto changed = static_cast<Revision>(VarintFieldOf(kv, kModRevisionField));
-        if (changed <= compaction() && !theirs.contains(key)) deleted.emplace_back(key);
-        return true;
-      }));
+  mvcc::RangeOp op{.range = AllKeysRange(), .limit = kPageKeys, .keys_only = true};
+  mvcc::RangeResult page;
+  do {
+    COPPICE_RETURN_IF_ERROR(ReadStoreRange(store, op, page));
+    std::string_view key;
+    VisitFields(page.kvs, [&](std::uint32_t, std::uint64_t, std::string_view kv) {
+      key = BytesFieldOf(kv, 1);
+      const auto changed = static_cast<Revision>(VarintFieldOf(kv, kModRevisionField));
+      if (changed <= compaction() && !theirs.contains(key)) deleted.emplace_back(key);
+      return true;
+    });
+    op.range.begin = std::string(key) + '\0';
+  } while (page.more);
   return deleted;
 }
 
-// A difference names no key, as it is shown in logs.
-StatusOr<std::string> Snapshot::Compare(const mvcc::Store& store) const {
-  COPPICE_ASSIGN_OR_RETURN(const KeyValues theirs, KeyValuesAt(reader_.bolt(), revision()));
-  std::string difference;
-  std::size_t ours = 0;
-  COPPICE_RETURN_IF_ERROR(VisitStoreKeys(
-      store, {.revision = revision()}, [&](std::string_view key, std::string_view kv) {
-        ++ours;
-        const auto found = theirs.find(key);
-        if (found != theirs.end() && SameKeyValue(kv, found->second)) return true;
-        difference = fmt::format("etcd lacks a key as it was written at revision {}",
-                                 VarintFieldOf(kv, kModRevisionField));
-        return false;
-      }));
-  std::size_t live = 0;
-  for (const auto& [key, kv] : theirs) live += kv.empty() ? 0 : 1;
-  if (!difference.empty() || live == ours) return difference;
-  return fmt::format("etcd has {} keys at revision {}, and this cluster {}", live, revision(),
-                     ours);
+// A difference names no key, as it is shown in logs. The keys are read one by one, because each
+// page of a past revision would count all keys that have changed since.
+StatusOr<std::string> Snapshot::CompareKeys(const mvcc::Store& store, Revision at) const {
+  COPPICE_ASSIGN_OR_RETURN(const KeyValues theirs,
+                           KeyValuesAt(reader_.bolt(), std::max(at, compaction())));
+  std::vector<std::pair<Revision, std::string_view>> live;
+  for (const auto& [key, kv] : theirs) {
+    const auto changed = static_cast<Revision>(VarintFieldOf(kv, kModRevisionField));
+    if (!kv.empty() && changed <= at) live.emplace_back(changed, kv);
+  }
+  std::ranges::sort(live);  // into the order of the values on disk
+  mvcc::RangeOp op{.revision = at};
+  mvcc::RangeResult ours;
+  for (const auto& [changed, kv] : live) {
+    op.range = mvcc::KeyRange::FromWire(BytesFieldOf(kv, 1), {});
+    COPPICE_RETURN_IF_ERROR(ReadStoreRange(store, op, ours));
+    if (SameKeyValue(BytesFieldOf(ours.kvs, kKvsField), kv)) continue;
+    return fmt::format("this cluster lacks a key as etcd wrote it at revision {}", changed);
+  }
+  if (at < compaction()) return std::string();
+  COPPICE_RETURN_IF_ERROR(
+      ReadStoreRange(store, {.range = AllKeysRange(), .revision = at, .count_only = true}, ours));
+  if (ours.count == std::ssize(live)) return std::string();
+  return fmt::format("etcd has {} keys at revision {}, and this cluster {}", live.size(), at,
+                     ours.count);
+}
+
+// Compares the rows of the revisions in [from, end). Returns 0 if they are equal.
+StatusOr<Revision> Snapshot::FirstChangeThatDiffers(const std::vector<mvcc::EventBatchPtr>& ours,
+                                                    Revision from, Revision end) const {
+  std::vector<const mvcc::Record*> left;
+  for (const mvcc::EventBatchPtr& batch : ours) {
+    for (const mvcc::Event& event : batch->events) left.push_back(event.record.get());
+  }
+  auto next = left.begin();
+  Revision differs = 0;
+  const auto compare = [&](std::string_view key, std::string_view value) {
+    mvcc::RowId id;
+    bool tombstone = false;
+    if (!backup::ParseEtcdKey(key, id, tombstone)) return BadSnapshotRow();
+    if (id.main >= end) return EnoughRows();
+    if (value.empty()) return OkStatus();
+    const mvcc::RecordPtr theirs = backup::ParseEtcdValue(value, id, tombstone);
+    if (theirs == nullptr) return BadSnapshotRow();
+    if (next != left.end() && SameRow(**next, *theirs)) {
+      ++next;
+      return OkStatus();
+    }
+    differs = id.main;
+    return EnoughRows();
+  };
+  const Status status =
+      reader_.bolt().Scan(backup::kKeyBucket, compare, mvcc::EtcdKey({from, 0}, false));
+  if (!status.ok() && status != EnoughRows()) return status;
+  if (next == left.end()) return differs;
+  return std::min((*next)->mod_revision(), differs == 0 ? end : differs);
+}
+
+// Equal keys at one revision and equal changes after it make every later revision equal.
+StatusOr<std::string> Snapshot::CompareHistory(const mvcc::Store& store, Revision compacted,
+                                               Revision last) const {
+  const Revision first = std::clamp<Revision>(std::max(compacted, compaction()), 1, last);
+  if (first > 1) {
+    COPPICE_ASSIGN_OR_RETURN(std::string difference, CompareKeys(store, first));
+    if (!difference.empty()) return difference;
+  }
+  for (Revision from = first + 1, end = 0; from <= last; from = end) {
+    std::vector<mvcc::EventBatchPtr> ours;
+    const mvcc::Error error =
+        store.ScanHistory(from, last, kPageRows, /*with_prev=*/false, ours, end);
+    if (error != mvcc::Error::kNone) return api::ToStatus(error);
+    COPPICE_ASSIGN_OR_RETURN(const Revision differs, FirstChangeThatDiffers(ours, from, end));
+    if (differs != 0) return fmt::format("etcd's revision {} has changed", differs);
+  }
+  return std::string();
 }
 
 StatusOr<std::vector<mvcc::Lease>> Snapshot::Leases() const {

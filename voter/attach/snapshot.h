@@ -32,13 +32,23 @@ class Snapshot {
   // Returns the store's live keys whose deletion this snapshot's compaction has removed.
   StatusOr<std::vector<std::string>> DeletedKeys(const mvcc::Store& store) const;
   // Compares all keys with the store's at revision(). Returns a difference, or an empty string.
-  StatusOr<std::string> Compare(const mvcc::Store& store) const;
+  StatusOr<std::string> Compare(const mvcc::Store& store) const {
+    return CompareKeys(store, revision());
+  }
+  // Likewise for every revision that both sides have. The store has those from `compacted` through
+  // `last`, which revision() must have reached. If the snapshot is compacted beyond them, the store
+  // must have the keys that have not changed since.
+  StatusOr<std::string> CompareHistory(const mvcc::Store& store, Revision compacted,
+                                       Revision last) const;
   StatusOr<std::vector<mvcc::Lease>> Leases() const;
   StatusOr<auth::RulesPtr> Rules() const;
 
  private:
   Snapshot(std::shared_ptr<const SnapshotFile> file, backup::EtcdReader reader)
       : file_(std::move(file)), reader_(std::move(reader)) {}
+  StatusOr<std::string> CompareKeys(const mvcc::Store& store, Revision at) const;
+  StatusOr<Revision> FirstChangeThatDiffers(const std::vector<mvcc::EventBatchPtr>& ours,
+                                            Revision from, Revision end) const;
 
   const std::shared_ptr<const SnapshotFile> file_;
   const backup::EtcdReader reader_;
@@ -72,7 +82,5 @@ class Comparison {
   const std::shared_ptr<Progress> progress_ = std::make_shared<Progress>();
   CallId download_ = 0;
 };
-
-mvcc::MirrorRow RowOf(const mvcc::Record& record);
 
 }  // namespace coppice::attach
