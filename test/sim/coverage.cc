@@ -242,6 +242,7 @@ constexpr CoverageLine kLines[] = {
 constexpr CoverageLine kAttachLines[] = {
     {"cutovers-completed", "a run ended in mode own"},
     {"restores-detected", "... or diverged, after etcd was restored"},
+    {"restores-disguised", "restores of etcd that only a comparison of all keys can find"},
     {"struck-filling-a-gap",
      "the leader was killed, paused or cut off as it watched old revisions"},
     {"struck-downloading", "... as it asked for a snapshot to load"},

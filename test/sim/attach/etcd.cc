@@ -56,10 +56,15 @@ mvcc::CommandResult ModelEtcd::Apply(const mvcc::Command& command, bool expiry) 
   return result;
 }
 
-void ModelEtcd::Restore() {
-  history_.Restored();
+void ModelEtcd::Restore(bool disguised) {
+  history_.Restored(disguised);
   std::vector<std::string> kept = std::exchange(log_, {});
-  kept.resize(rng_.Below(kept.size() + 1));
+  if (disguised) {
+    kept.front() = mvcc::EncodeCommand(Canary("restored"));
+    fabric_.coverage.Add("restores-disguised");
+  } else {
+    kept.resize(rng_.Below(kept.size() + 1));
+  }
   keys_ = std::make_unique<Keyspace>();
   deadlines_.clear();
   for (const std::string& bytes : kept) {
@@ -67,7 +72,7 @@ void ModelEtcd::Restore() {
     COPPICE_CHECK(mvcc::DecodeCommand(bytes, command));
     Apply(command);
   }
-  index_ = 3;
+  if (!disguised) index_ = 3;
   for (Lagging& lag : lags_) lag.until = 0;
 }
 

@@ -48,9 +48,12 @@ class ModelEtcd {
 
   // For `time`, the member applies only what a linearizable call makes it wait for.
   void Lag(std::size_t member, Micros time);
+  // Writes a key that no client touches. It must be the first write.
+  void PutCanary() { Apply(Canary("original")); }
   // Goes back to a random earlier state, as `etcdutl snapshot restore` does: with the same IDs and
-  // a new log.
-  void Restore();
+  // a new log. A `disguised` restore keeps the log index, as --force-new-cluster does, and repeats
+  // all writes. Only the canary gets another value.
+  void Restore(bool disguised);
 
   std::function<void()> on_revision = [] {};
   bool skews_hashes = false;
@@ -61,6 +64,9 @@ class ModelEtcd {
     Applied applied;
   };
 
+  static mvcc::Command Canary(std::string value) {
+    return mvcc::PutOp{.key = "\1canary", .value = std::move(value)};
+  }
   Time now() const { return fabric_.scheduler.now(); }
   Applied Newest() const;
   void CatchUp(std::size_t member) { lags_[member].applied = Newest(); }

@@ -119,9 +119,11 @@ class EtcdPorts::Dialed final : public attach::Link, private SocketHandler {
     } else {
       reply.downloaded = 1;
     }
-    if (call.method == api::Method::kLeaseKeepAlive) {
-      ports_.history_.Relayed(
-          static_cast<std::int64_t>(VarintFieldOf(call.request, 1)),
+    const bool renews = call.method == api::Method::kLeaseKeepAlive;
+    if (renews) ports_.history_.Relayed(static_cast<std::int64_t>(VarintFieldOf(call.request, 1)));
+    const api::MethodInfo* const method = api::FindMethod(call.method);
+    if (renews || (method != nullptr && method->writes)) {
+      ports_.history_.Answered(
           static_cast<Revision>(VarintFieldOf(BytesFieldOf(reply.message, 1), 3)));
     }
     if (reply.last) calls_.erase(at);

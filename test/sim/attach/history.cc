@@ -157,6 +157,7 @@ void TrueHistory::Apply(const mvcc::Command& command, bool expiry) {
 void TrueHistory::Acknowledged(const mvcc::Command& command, Revision revision,
                                std::string_view body) {
   const auto at = written_.find(mvcc::EncodeCommand(command));
+  if (at == written_.end() && disguised_) return;
   if (at == written_.end()) {
     return Violated("U2", fmt::format("a write acknowledged at revision {} is lost", revision));
   }
@@ -167,8 +168,11 @@ void TrueHistory::Acknowledged(const mvcc::Command& command, Revision revision,
                              at->second.revision, revision));
 }
 
-void TrueHistory::Relayed(std::int64_t lease, Revision revision) {
+void TrueHistory::Relayed(std::int64_t lease) {
   leases_[lease].relayed_at.push_back(now());
+}
+
+void TrueHistory::Answered(Revision revision) {
   if (restored_at_ != kNever) restored_revision_ = std::max(restored_revision_, revision);
 }
 

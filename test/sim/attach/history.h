@@ -51,7 +51,11 @@ class TrueHistory {
 
   void AppliedByEtcd(const mvcc::Command& command, bool expiry);
   void Committed(const EntryPtr& entry, int cluster = 0);
-  void Restored() { restored_at_ = now(); }
+  // Writes reach a `disguised` etcd until the cluster has compared its copy.
+  void Restored(bool disguised) {
+    restored_at_ = now();
+    disguised_ = disguised;
+  }
 
   const mvcc::testing::Model& model() const { return keys_.model(); }
   mvcc::Store& store() { return keys_.store(); }
@@ -70,8 +74,10 @@ class TrueHistory {
 
   // A client was told that the command succeeded.
   void Acknowledged(const mvcc::Command& command, Revision revision, std::string_view body);
-  // etcd's answer to a keep-alive has reached a voter, with `revision` in its header.
-  void Relayed(std::int64_t lease, Revision revision);
+  // etcd's answer to a keep-alive has reached a voter.
+  void Relayed(std::int64_t lease);
+  // The answer to a client's request has reached a voter, with `revision` in its header.
+  void Answered(Revision revision);
   // A grant or keep-alive that was sent at `sent` was answered. `ttl` 0: the lease is gone.
   void Renewed(std::int64_t lease, Time sent, std::int64_t ttl);
 
@@ -103,6 +109,7 @@ class TrueHistory {
   std::array<mvcc::Attachment, 2> states_;
   Time taken_over_at_ = kNever;
   Time restored_at_ = kNever;
+  bool disguised_ = false;
   Revision restored_revision_ = 0;          // the highest that a voter may have passed on
   std::vector<Time> made_at_;               // of revision 2, 3, ...
   std::map<std::string, Written> written_;  // by the encoded command, which has a unique tag

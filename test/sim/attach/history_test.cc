@@ -2,7 +2,6 @@
 
 #include <gtest/gtest.h>
 
-#include <cstdint>
 #include <vector>
 
 namespace coppice::sim {
@@ -10,8 +9,6 @@ namespace {
 
 class TrueHistoryTest : public testing::Test {
  protected:
-  static constexpr std::int64_t kLease = 1;
-
   Scheduler scheduler_;
   Trace trace_;
   Coverage coverage_;
@@ -22,15 +19,15 @@ class TrueHistoryTest : public testing::Test {
 };
 
 TEST_F(TrueHistoryTest, ARestoreAloneExcusesNoFutureRevision) {
-  history_.Relayed(kLease, 9);
-  history_.Restored();
+  history_.Answered(9);
+  history_.Restored(/*disguised=*/false);
   EXPECT_EQ(history_.WatchHeaderMax(/*confirms_resume=*/true), 1);
 }
 
 TEST_F(TrueHistoryTest, OnlyAResumedWatchMayRepeatARestoredEtcdsRevision) {
-  history_.Restored();
-  history_.Relayed(kLease, 7);
-  history_.Relayed(kLease, 5);  // from a lagging member
+  history_.Restored(/*disguised=*/false);
+  history_.Answered(7);
+  history_.Answered(5);  // from a lagging member
   EXPECT_EQ(history_.WatchHeaderMax(/*confirms_resume=*/true), 7);
   EXPECT_EQ(history_.WatchHeaderMax(/*confirms_resume=*/false), 1);
 }

@@ -34,6 +34,8 @@ inline constexpr const char* kStepLines[] = {
     "struck-after-logging-own", "struck-after-an-abort", "struck-clearing-the-alarm",
 };
 
+enum class Blow : std::uint8_t { kKill, kPowerLoss, kPause, kIsolate, kCutFromPeers, kCutFromEtcd };
+
 // What a seed says beside its Plan.
 struct AttachPlan {
   explicit AttachPlan(std::uint64_t seed) {
@@ -57,6 +59,7 @@ struct AttachPlan {
     rival = !restores && rng.Chance(0.35);
     races = rival && !calm && rng.Chance(0.5);
     if (rng.Chance(calm ? 0.6 : 0.3)) slowness = rng.Between(100, 400) * kMillisecond;
+    disguised = restores && rng.Chance(0.5);
   }
 
   // Fits the general plan to this scenario.
@@ -76,8 +79,9 @@ struct AttachPlan {
   std::int64_t history = 0;  // writes before the cluster starts
   bool calm = false;         // there are no faults, so nothing may fail
   bool restores = false;
-  bool aborts = false;  // the operator aborts cutovers while there are faults
-  AttachStep target{};  // is struck most often
+  bool disguised = false;  // the restored etcd differs only in one old key
+  bool aborts = false;     // the operator aborts cutovers while there are faults
+  AttachStep target{};     // is struck most often
   bool auth = false;
   bool bumped = false;  // etcd's hashes differ, as after a restore with --bump-revision
   bool rival = false;   // a second cluster is attached

@@ -33,8 +33,6 @@ using Step = AttachStep;
 constexpr Micros kAttachFaultsFor = 14 * kSecond;
 constexpr Micros kAttachLook = 100 * kMillisecond;
 
-enum class Blow : std::uint8_t { kKill, kPowerLoss, kPause, kIsolate, kCutFromPeers, kCutFromEtcd };
-
 class AttachWorld {
  public:
   AttachWorld(const Plan& plan, const RunOptions& options)
@@ -64,6 +62,7 @@ class AttachWorld {
   }
 
   RunResult Run() {
+    if (attach_.disguised) etcd_.PutCanary();
     clients_->WriteDirectly(attach_.history);
     for (const auto& machine : machines_) StartLater(*machine, rng_.Between(0, kAttachLook));
     clients_->Start(rng_.Between(10, 40) * kMillisecond);
@@ -200,8 +199,9 @@ class AttachWorld {
     scheduler_.After(attach_.fault_pause, [this] { Fault(); });
     RunFor(attach_.cutover_after);
     if (attach_.restores) {
-      Await("a first entry", [this] { return history_.mode() == AttachMode::kNone ? "none" : ""; });
-      etcd_.Restore();
+      const AttachMode wanted = attach_.disguised ? AttachMode::kFollowing : AttachMode::kLoading;
+      Await("a copy", [&] { return history_.mode() < wanted ? "none" : ""; });
+      etcd_.Restore(attach_.disguised);
       ports_.Reset(true);
       clients_->WriteDirectly(rng_.Between(0, 2 * history_.model().revision()));
     }
