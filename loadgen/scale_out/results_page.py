@@ -52,15 +52,31 @@ def method(report: Json) -> str:
     return text
 
 
+def servers_in(one: Figure) -> int:
+    return sum(one.cell.layout.processes.values())
+
+
+def growth(first: Figure, last: Figure) -> str:
+    return f"{number(servers_in(last) / servers_in(first), 2)} times the servers"
+
+
+def estimate(report: Json) -> str:
+    """Returns the curve's gain as calculated for real cores, or nothing if the run has no calibration."""
+    curve = figures.curve(report)
+    if len(curve) < 2 or not (gain := quotient(figures.limit(report, curve[-1]), figures.limit(report, curve[0]))):
+        return ""
+    return (f"On real cores, {growth(curve[0], curve[-1])} are estimated to serve {number(gain, 2)} times the reads "
+            "(the dashed line).")
+
+
 def headline(report: Json) -> str:
     sentences = []
     if len(curve := figures.curve(report)) > 1:
         first, last = curve[0], curve[-1]
         small, large = (one.cell.layout.name.replace(", ", " and ") for one in (first, last))
         sentences.append(f"From {small} to {large}, {first.cell.row.lower()} go from {first.label} to {last.label} "
-                         f"({figures.ratio(last, first)}).")
-        if gain := quotient(figures.limit(report, last), figures.limit(report, first)):
-            sentences.append(f"For real cores, the estimate is {number(gain, 2)}x (dashed).")
+                         f"({figures.ratio(last, first)}). That takes {growth(first, last)}: {servers_in(last)} "
+                         f"instead of {servers_in(first)}.")
     sentences += [f"On {etcd.cores:g} cores, etcd serves {etcd.label}." for etcd in figures.curve(report, "etcd")]
     return " ".join(sentences)
 

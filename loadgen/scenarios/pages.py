@@ -22,6 +22,8 @@ FLEET_RUN = RESULTS / "fleet" / "run.json"  # from benchmarks.py --fleet
 README_PART = re.compile(r"(?<=<!-- loadgen/benchmarks.py writes from here -->\n).*?(?=<!-- to here -->)", re.S)
 README_TEMPLATES = ("README.md.in", "README-scale-out.md.in")  # one for each part, in order
 LEFT_OUT = "The section `attach` is left out: it needs etcd 3.5.18 or newer, and the peer is {peer}."
+QUICKSTART = ("\nThe packages have that optimization, but **the quickstart's build does not**, so expect it to use "
+              "more CPU. These results do not measure the difference.")
 REPEATED = "This is the second attempt. In the first, the control varied more than twofold."
 FIGURES = {"cpu_us": "Server CPU, µs", "voter_us": "- voters", "learner_us": "- learners", "proxy_us": "- proxies",
            "client_us": "Client CPU, µs", "per_s": "Per second", "p50_ms": "p50, ms", "p99_ms": "p99, ms",
@@ -254,7 +256,7 @@ def fields(run: Json, cores: Json | None) -> Json:
         "light_load": f"{number(min(light), 2)}x to {number(max(light), 2)}x" if light else "not measured",
         "many_connections": ratio(run, "read-connections", "cpu_us", unit="x"),
         **tables(run), **scale_out_fields(run), "attach": attach_section(run), "warnings": warnings(run),
-        "many_cores": scale_out_sections.cores_section(cores), "cluster_rate": scale_out_sections.cluster_rate(cores),
+        "many_cores": scale_out_sections.cores_section(cores), "quickstart": QUICKSTART * bool(run.get("optimized")),
         "provenance": provenance(run), "build": results.describe_build(run), "peer": run["peer"],
         "cores": run["machine"]["cores"], "seconds": f"{run['plan']['seconds']:g}", "round_trip": ROUND_TRIP_MS,
         "rounds": " to ".join(map(str, sorted({counts[0], counts[-1]}))), "cycles": joining.CYCLES,
@@ -275,7 +277,8 @@ def details_of(run: Json, name: str) -> str:
 
 def details(run: Json) -> str:
     parts = ["# Benchmarks in detail", f"{provenance(run)} Figures are medians with their range over the rounds. "
-             "[run.json](run.json) has every sample.", *(details_of(run, name) for name in ROWS if name in run["rows"])]
+             "With one round, a figure is a single sample. [run.json](run.json) has every sample.",
+             *(details_of(run, name) for name in ROWS if name in run["rows"])]
     if SCALE_OUT in run:
         parts += [f"## {SCALE_OUT}", scale_out_fields(run)["scale_out_details"]]
     return "\n\n".join(parts)

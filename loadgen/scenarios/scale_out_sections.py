@@ -45,20 +45,6 @@ def cores_conditions(report: Json) -> str:
     return f"{', '.join(conditions[:-1])} and {conditions[-1]}"
 
 
-def cluster_rate(report: Json | None) -> str:
-    """Returns the README's paragraph on a cluster of large machines, or nothing if that was not measured."""
-    one = next((one for one in rates_in(report) if one.cell.mix == "mix20"), None) if report else None
-    if not report or not one:
-        return ""
-    layout = one.cell.layout
-    cores = f"{report['args']['cores']} **emulated** cores each" if emulated(report) else "real cores"
-    return (f"\n\nOn {cores}, {layout.voters} voters and {layout.learners} learners serve "
-            f"[{one.label} requests/s](docs/benchmarks.md#machines-with-many-cores): linearizable reads with 20% "
-            "writes. That is the cluster's total, not a gain from learners.\n"
-            f"It comes from samples of {number(one.median_result['seconds'], 2)} s at commit `{report['commit']}`, "
-            f"with {cores_conditions(report)}.")
-
-
 def busiest_server(one: Figure) -> str:
     cores, tier = max((total(threads), tier) for tier, threads in one.median_result["threads"].items())
     return f"{tier.capitalize()}, {number(cores, 2)} cores"
@@ -76,23 +62,30 @@ def cores_section(report: Json | None) -> str:
     cores = counted(report["args"]["cores"], "emulated core") if emulated(report) else "all cores of its machine"
     return "\n\n" + text.paragraphs(
         "### Machines with many cores",
-        f"Each server has {cores}. {cores_page.rounds_text(found)} Samples last {number(seconds[0], 2)} to "
+        "This is a quick run, so its rates do not show what a cluster sustains. " * bool(report["args"]["quick"])
+        + f"Each server has {cores}. {cores_page.rounds_text(found)} Samples last {number(seconds[0], 2)} to "
         f"{number(seconds[-1], 2)} s after a warm-up, with {cores_conditions(report)}.",
         table(["Measurement", "Layout", "Rate", "p99, ms", "Busiest server", "Rate with one core"], rows),
-        "The mixed loads go directly to the learners, and were not measured without them. The other writes go to the "
-        "leader. A gain can exceed the number of cores, because a busier server works in larger batches. "
+        "The mixed loads go directly to the learners, and were not measured without them. Their rates are the "
+        "cluster's total, not a gain from learners: [Read scale-out](#read-scale-out) has that gain for one-core "
+        "servers. The other writes go to the leader. The gain over one core can exceed the number of cores, because a "
+        "busier server works in larger batches. "
         "`results/benchmarks/cores` has the command, and the CPU of each tier and thread.",
         describe(report), text.caveats(report))
 
 
 def gains_table(report: Json) -> str:
-    """Compares the smallest and the largest layout of each workload."""
+    """Compares the smallest and the largest layout of each workload, and says how many rows are single samples."""
     groups = [*(figures.curve(report, part) for part in ("reads", "haproxy", "proxies")),
               *([one for one in row if one.cell.part == row[0].cell.part] for row in figures.rows(report).values())]
-    return table(["Workload", "From", "Rate", "To", "Rate", "Gain", "Rounds"], [
-        [first.cell.row, first.cell.layout.name, first.label, last.cell.layout.name, last.label,
-         figures.ratio(last, first), last.rate.rounds]
-        for first, last in ((group[0], group[-1]) for group in groups if len(group) > 1)])
+    pairs = [(group[0], group[-1]) for group in groups if len(group) > 1]
+    rounds = [min(first.rate.rounds, last.rate.rounds) for first, last in pairs]
+    return text.paragraphs(
+        table(["Workload", "From", "Rate", "To", "Rate", "Gain", "Rounds"], [
+            [first.cell.row, first.cell.layout.name, first.label, last.cell.layout.name, last.label,
+             figures.ratio(last, first), count] for (first, last), count in zip(pairs, rounds)]),
+        f"**A row with one round ({rounds.count(1)} of {len(rounds)}) compares single samples**, so its noise is "
+        "unknown. Any other row compares medians." * (1 in rounds))
 
 
 def fields(report: Json | None) -> dict[str, str]:
@@ -103,22 +96,23 @@ def fields(report: Json | None) -> dict[str, str]:
     load = (f"Clients read {args['keys']:,} keys at random, as fast as they can, while learners and proxies are added "
             f"to {args['voters']} voters.")
     machines = "Each server has one emulated core." if emulated(report) else text.machines_text(report)
-    notice = ("**These rates are [emulated](docs/benchmarks.md#how-it-scales):** one machine plays every server, each "
-              "with one slowed core and clock, and without network delay." if emulated(report) else machines)
+    notice = ("**The measured rates are [emulated](docs/benchmarks.md#how-it-scales):** one machine plays every "
+              "server, each with one slowed core and clock, and without network delay."
+              if emulated(report) else machines)
     proxies = text.curve_table(report, "proxies")
     headline = text.headline(report) + f"\n{BALANCED}" * bool(figures.curve(report, "haproxy"))
-    estimated = any(figures.limit(report, one) for one in figures.curve(report))
+    estimate = text.estimate(report)
     return {
         "scale_out_machines": "Emulated machines, without etcd" if emulated(report) else "Real cores",
         "scale_out": text.paragraphs(
             EMULATION * emulated(report), "[Measure scale-out](operating/scale-out.md) on your own machines before you "
-            "rely on a gain.", "### Read scale-out", f"{load} {machines}", PLOT.format(""), headline,
-            ESTIMATE * estimated,
+            "rely on a gain.", "### Read scale-out", estimate and f"{estimate} {ESTIMATE}", PLOT.format(""),
+            f"{load} {machines}\n{headline}",
             "Every learner applies every write, so the gain shrinks as the share of writes grows. Samples last "
             f"{args['seconds']:g} s, and the machine's speed varies between rows, so compare rates only within a row.",
             gains_table(report), describe(report), text.caveats(report)),
         "scale_out_summary": text.paragraphs(
-            PLOT.format("docs/"), f"{notice}\n{load}\n{headline} {describe_build(report)}."),
+            estimate, PLOT.format("docs/"), f"{notice}\n{load}\n{headline} {describe_build(report)}."),
         "scale_out_details": text.paragraphs(
             describe(report), text.method(report), text.curve_table(report, "reads", "haproxy", "etcd"),
             proxies and f"![{text.PLOTS['proxies']}]({PROXIES_PLOT})", proxies, text.workloads_table(report),

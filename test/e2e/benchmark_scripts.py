@@ -35,8 +35,8 @@ def a_quick_run_fills_every_table(out):
     for name in ("docs/benchmarks.md", "README.md"):
         text = (out / name).read_text()
         assert "| - |" not in text and "failed" not in text, text
-    assert (out / "README.md").read_text().count("On 16 **emulated** cores each, 5 voters and 5 learners") == 1
     page = (out / "docs/benchmarks.md").read_text()
+    assert page.count("Each server has 16 emulated cores") == 1
     assert "| grpc-proxy |" in page.partition("## In front of etcd")[2]
     assert (out / "docs/scale-out.png").read_bytes().startswith(b"\x89PNG")
 
