@@ -27,13 +27,6 @@ constexpr int kHurriedTries = 2;
 constexpr Micros kExtendInterval = kSecond;
 constexpr int kExtendedTriesMax = 2;  // a read that backends keep refusing must time out
 
-bool IsRead(const api::MethodInfo& info, const api::Request& request) {
-  if (info.route == api::Route::kMembers || info.route == api::Route::kBackup) return true;
-  if (info.route != api::Route::kReader) return false;
-  api::TxnRouting routing;
-  return !info.writes || (api::ScanTxnRouting(request.bytes, routing) && routing.read_only);
-}
-
 // What kRewriteHeader does to an answer: a header that comes twice is merged, so its revision
 // becomes what the leader last said.
 bool ShowLeadersRevision(std::span<const std::string_view> pieces, const BackendTable& table,

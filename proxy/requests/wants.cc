@@ -1,6 +1,7 @@
 #include "proxy/requests/wants.h"
 
 #include "common/api/errors.h"
+#include "common/api/wire/parse.h"
 #include "common/base/crc32c.h"
 #include "common/base/rng.h"
 
@@ -11,6 +12,13 @@ constexpr Micros kHurriedWait = 3 * kSecond;       // 3 election timeouts withou
 constexpr Micros kVoterWait = 600 * kMillisecond;  // for one voter: the pool redials within this
 
 }  // namespace
+
+bool IsRead(const api::MethodInfo& info, const api::Request& request) {
+  if (info.route == api::Route::kMembers || info.route == api::Route::kBackup) return true;
+  if (info.route != api::Route::kReader) return false;
+  api::TxnRouting routing;
+  return !info.writes || (api::ScanTxnRouting(request.bytes, routing) && routing.read_only);
+}
 
 Want WantOf(api::Route route, const api::Request& request, bool read) {
   if (route == api::Route::kHashed) return {.hash = Mix64(Crc32c(0, request.bytes))};

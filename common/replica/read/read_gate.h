@@ -30,7 +30,7 @@ struct ReadGateConfig {
 
 // The read gate: one per process, between the io loops' queued reads and children below, and the
 // upstream above (the leader's raft core, the leader's connection, or a relay). Reads and children
-// that wait leave together as one read round, so the leader's cost does not grow with readers.
+// that wait leave together as one read round, so the leader pays per round, not per read.
 //
 // What it keeps:
 // - a round takes all that waits; what comes later is never attached to it
