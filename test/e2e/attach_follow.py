@@ -3,6 +3,7 @@
 import base64
 import contextlib
 import os
+import shutil
 import subprocess
 
 import attach_rig as rig
@@ -242,7 +243,7 @@ def check_diverged(etcd, cluster, cause):
     before = revision(etcd.client("v1"))
     eventually(lambda: attach_status(cluster.client("v1"))["mode"] == "DIVERGED")
     problem = attach_status(cluster.client("v1"))["problem"]
-    assert (cause if etcd.is_etcd else "cluster ID") in problem, problem  # only etcd keeps its ID at a restore
+    assert cause in problem, problem
     for node in cluster.nodes():
         client = cluster.client(node.name)
         eventually(lambda: DIVERGED in client.status("Range", key=b"lost/a", serializable=True)[1])
@@ -258,7 +259,8 @@ def a_restored_etcd_ends_requests_and_watches(program):
     with ahead_of_a_backup(program) as (etcd, cluster, backup):
         watches = [cluster.client(node.name).watch(**ALL_KEYS) for node in cluster.nodes()]
         rig.restore(etcd, backup)
-        check_diverged(etcd, cluster, "revision went back")
+        # Only etcd keeps its ID at a restore.
+        check_diverged(etcd, cluster, "revision went back" if etcd.is_etcd else "cluster ID")
         for watch in watches:
             response = watch.next()
             assert response is None, response
@@ -275,6 +277,59 @@ def a_restored_etcd_that_has_overtaken_coppice_is_noticed(program):
         check_diverged(etcd, cluster, "applied index went back")
 
 
+def a_restored_etcd_that_repeats_the_last_revision_is_never_served(program):
+    def refused():
+        status = cluster.client("v1").status("Range", key=b"lost")
+        answers.append(status)
+        return DIVERGED in status[1]
+
+    with rig.source(program) as etcd:
+        folder, answers = f"{etcd.folder}/v1", []
+        etcd.stop(["v1"])
+        shutil.copytree(folder, f"{folder}.backup")
+        etcd.start_all()
+        with rig.attached_to(etcd, (1, 0, 0)) as cluster:
+            etcd.client("v1").put(b"lost")
+            etcd.client("v1").put(b"heartbeat")
+            expect(cluster.client("v1").get(b"lost"), b"x")
+            cluster.kill("v1")
+            index = int(etcd.client("v1").call("Status")["raftIndex"])
+            etcd.kill("v1")
+            shutil.rmtree(folder)
+            os.rename(f"{folder}.backup", folder)
+            etcd.start_all()
+            etcd.client("v1").put(b"real")
+            etcd.client("v1").put(b"heartbeat")
+            for _ in range(index):  # each is a log entry, so the applied index shows nothing either
+                etcd.client("v1").lease()
+            cluster.start("v1")
+            eventually(lambda: refused() or OK in answers)
+            assert OK not in answers, "the old copy was served"
+            check_diverged(etcd, cluster, "revision 2 has changed")
+
+
+def only_a_break_of_all_connections_needs_a_comparison(program):
+    def comparisons():
+        write_history(cluster.client("v1"), b"k/")
+        check_equal(etcd, cluster)
+        return sum(cluster.last_lines(node.name, 10000).count("the copy equals etcd") for node in cluster.nodes())
+
+    def serves():
+        return all(cluster.client(node.name).status("Range", key=b"k") == OK for node in cluster.nodes())
+
+    with rig.source(program) as etcd, rig.attached_to(etcd, (3, 0, 0)) as cluster:
+        expect(comparisons(), 0)
+        leader = harness.leader(cluster)
+        cluster.stop([leader])
+        cluster.start(leader)
+        eventually(serves)
+        expect(comparisons(), 0)
+        etcd.kill("v1")
+        etcd.start_all()
+        eventually(serves)
+        assert comparisons() > 0
+
+
 def compactions_of_an_empty_store_are_no_divergence(program):
     with rig.source(program) as etcd, rig.attached_to(etcd, (1, 0, 0)) as cluster:
         direct, client = etcd.client("v1"), cluster.client("v1")
@@ -288,4 +343,6 @@ def compactions_of_an_empty_store_are_no_divergence(program):
 
 def diverge(results, program):
     of_etcd = (a_restored_etcd_that_has_overtaken_coppice_is_noticed, compactions_of_an_empty_store_are_no_divergence)
-    results.each((a_restored_etcd_ends_requests_and_watches, *(of_etcd if program else ())), program)
+    results.each((a_restored_etcd_ends_requests_and_watches,
+                  a_restored_etcd_that_repeats_the_last_revision_is_never_served,
+                  only_a_break_of_all_connections_needs_a_comparison, *(of_etcd if program else ())), program)

@@ -1,7 +1,6 @@
 """The cases of attach.py that compare the histories of both clusters: by hashes, and by what their clients saw."""
 
 import os
-import pathlib
 import re
 import shutil
 import subprocess
@@ -107,9 +106,11 @@ def other_hashes_are_a_divergence_only_if_a_key_differs(program):
             assert cluster.last_lines("v1", 1000).count("hash differs") == comparisons, "etcd sent more snapshots"
 
             etcd.kill("v1")
-            database = pathlib.Path(etcd.folder, "v1/member/snap/db")
-            database.write_bytes(database.read_bytes().replace(b"the original", b"a bad sector"))
             etcd.start_all()
+            eventually(lambda: cluster.client("v1").status("Range", key=b"k") == OK)
+            with open(f"{etcd.folder}/v1/member/snap/db", "r+b", buffering=0) as database:
+                for found in re.finditer(b"the original", database.read()):
+                    os.pwrite(database.fileno(), b"a bad sector", found.start())
             eventually(lambda: compact(etcd, cluster) and
                        cluster.last_lines("v1", 1000).count("hash differs") > comparisons)
             eventually(lambda: rig.attach_status(cluster.client("v1"))["mode"] == "DIVERGED")
