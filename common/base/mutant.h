@@ -115,6 +115,7 @@ enum class Mutant : std::uint8_t {
   kReleaseReadsLocally,    // Unlock and Resign wait until their own node has applied the key
   kNewestLoginFirst,       // logins that have waited long go behind newer ones
   kStartCanceledCall,      // a LeaseRevoke starts although its client has canceled it
+  kTrustNewConnection,     // an attached cluster serves from a new connection without a comparison
   kEnd,
 };
 

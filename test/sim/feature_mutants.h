@@ -113,6 +113,11 @@ inline constexpr Planted kPlantedInFeatures[] = {
      .by = "K1-canceled",
      .known = 1,
      .bias = LateRevocation},
+    {.mutant = Mutant::kTrustNewConnection,
+     .name = "attach: trust a new connection without a comparison",
+     .by = "diverged, U5",
+     .known = 39,
+     .attach = true},
 };
 
 }  // namespace coppice::sim
