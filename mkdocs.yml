@@ -22,42 +22,30 @@ nav:
       - using/alternatives.md
   - Operating:
       - operating/install.md
-      - operating/containers.md
-      - operating/helm.md
-      - operating/helm-backups.md
       - operating/clustering.md
-      - operating/checklist.md
-      - operating/members.md
+      - operating/helm.md
       - operating/learners.md
       - operating/load-balancers.md
-      - operating/zones.md
-      - operating/sizing.md
-      - operating/memory.md
-      - operating/disk.md
-      - operating/threads.md
-      - operating/scale-out.md
-      - operating/fleet.md
       - operating/security.md
-      - operating/peer-changes.md
-      - operating/users.md
-      - operating/rate-limits.md
-      - operating/status-page.md
+      - operating/sizing.md
+      - operating/scale-out.md
       - operating/monitoring.md
-      - operating/slow-requests.md
-      - operating/tracing.md
+      - operating/status-page.md
       - operating/maintenance.md
+      - operating/members.md
       - operating/upgrades.md
       - operating/backup-and-restore.md
       - operating/archive.md
-      - operating/disaster-recovery.md
-      - operating/kept-stores.md
-      - operating/undo.md
-      - operating/attach.md
-      - operating/grpc-proxy.md
       - operating/namespaces.md
-      - operating/migration.md
-      - operating/kubernetes-store.md
+      - operating/rate-limits.md
       - operating/troubleshooting.md
+      - operating/tracing.md
+      - operating/undo.md
+      - operating/disaster-recovery.md
+      - operating/attach.md
+      - operating/migration.md
+      - operating/grpc-proxy.md
+      - operating/kubernetes-store.md
   - Reference:
       - reference/glossary.md
       - reference/flags.md

@@ -148,7 +148,7 @@ for option in "$@"; do
   esac
 done
 
-[ "$(uname -s)" = Linux ] || die "Coppice needs Linux; docs/operating/containers.md shows how to build an image"
+[ "$(uname -s)" = Linux ] || die "Coppice needs Linux; docs/operating/install.md shows how to build an image"
 if "$conda"; then use_conda "--conda was given"; fi
 [ ! -e "$TOOLCHAIN/.installed" ] || use_conda "this checkout uses build/toolchain"
 # Ubuntu 24.04 says trixie/sid, and has the same packages.

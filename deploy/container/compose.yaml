@@ -1,4 +1,4 @@
-# Three voters, two learners and two proxies on one machine. See docs/operating/containers.md.
+# Three voters, two learners and two proxies on one machine. See docs/operating/install.md.
 name: coppice
 
 x-container: &container

@@ -292,7 +292,7 @@ groups:
           summary: Voter {{ $labels.instance }} is stuck in a cutover, and etcd may refuse all writes.
           description: Restore the voters' quorum. Disarm etcd's alarm only after stopping Coppice for good.
 
-  # Only learners with --archive export these series. docs/operating/archive.md explains gaps.
+  # Only learners with --archive export these series. See docs/operating/backup-and-restore.md#gaps.
   - name: coppice-archive
     rules:
       - alert: CoppiceArchiveTooOld

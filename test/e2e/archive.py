@@ -30,11 +30,13 @@ FIRST_FORMAT = archiving.FIXTURES / "format-1.tar.xz"
 
 
 class Manual:
-    """Manual runs the commands of docs/operating/archive.md on an archive, with their files in the cluster's folder."""
+    """Manual runs the commands that the manual shows for an archive, with their files in the cluster's folder."""
 
     def __init__(self, cluster, archive):
         self.cluster, self.archive = cluster, archive
-        self.lines = [line for block in Page("docs/operating/archive.md").shell_blocks() for line in block]
+        sections = (Page("docs/operating/backup-and-restore.md").section("Archive continuously"),
+                    Page("docs/operating/undo.md").section("Undo from the archive"))
+        self.lines = [line for section in sections for block in section.shell_blocks() for line in block]
         self.unused = set(self.lines)
 
     def line(self, text):

@@ -1,5 +1,5 @@
 #!/usr/bin/python3
-"""The image and the Compose file under Podman, following docs/operating/containers.md."""
+"""The image and the Compose file under Podman, following docs/operating/install.md."""
 
 import contextlib
 import json
@@ -16,7 +16,7 @@ from support.image import run
 
 PATIENCE_S = 180
 COMMAND_S = 900
-BLOCKS = Page("docs/operating/containers.md").code("sh")
+BLOCKS = Page("docs/operating/install.md").section("Run in containers").code("sh")
 IMAGE = re.search(r"-t (\S+)", "".join(BLOCKS))[1]
 PROXIES = {"http://127.0.0.1:2379", "http://127.0.0.1:12379"}
 

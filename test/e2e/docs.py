@@ -43,14 +43,17 @@ NOT_RUN = {
 # Pages whose examples another suite runs.
 OTHER_SUITES = {
     "docs/using/stamps.md": "stamps.py",
-    "docs/operating/archive.md": "archive.py",
-    "docs/operating/containers.md": "containers.py",
     "docs/operating/grpc-proxy.md": "grpc_proxy_flags.py",
     "docs/operating/helm.md": "helm.py",
-    "docs/operating/helm-backups.md": "helm.py",
-    "docs/operating/install.md": "packages.py and from_source.py",
-    "docs/operating/kept-stores.md": "kept_stores.py",
+    "docs/operating/install.md": "packages.py, containers.py and from_source.py",
     "docs/operating/kubernetes-store.md": "kube_manual.py",
+}
+# Sections whose examples another suite runs.
+OTHER_SECTIONS = {
+    "docs/operating/backup-and-restore.md": {"Archive continuously": "archive.py"},
+    "docs/operating/disaster-recovery.md": dict.fromkeys(("Recover the data from a learner", "Kept stores"),
+                                                         "kept_stores.py"),
+    "docs/operating/undo.md": {"Undo from the archive": "archive.py"},
 }
 ADDRESSES = ["10.0.0.1", "10.0.0.2", "10.0.0.3", "10.0.0.4", "10.0.0.7", "10.0.1.1", "10.0.1.2", "10.0.2.1", "10.0.2.2"]
 
@@ -60,7 +63,8 @@ class Examples:
 
     def __init__(self):
         self.blocks = [(page.name, [command for command in block if not command.startswith(tuple(NOT_RUN))])
-                       for page in manual() if page.name not in OTHER_SUITES for block in page.shell_blocks()]
+                       for page in manual() if page.name not in OTHER_SUITES
+                       for block in page.without(*OTHER_SECTIONS.get(page.name, ())).shell_blocks()]
         self.taken = set()
 
     def block(self, page, text):
@@ -153,7 +157,7 @@ def maintain_and_restore(block, shell):
     eventually(lambda: '"cluster_version":"0.17"' in shell.run_all(block("upgrades", "cluster")), 30)
     assert "version 0.16" in shell.run_all(block("upgrades", "enable")), "the downgrade lowers the cluster version"
     assert "version 0.17" in shell.run_all(block("upgrades", "cancel")), "canceling raises it again"
-    for text in ("hashkv", "compaction", "defrag"):
+    for text in ("hashkv", "compaction"):
         shell.run_all(block("maintenance", text))
     shell.run_all(block("backup-and-restore", "snapshot save") + block("backup-and-restore", "--stdout"))
     shell.stop(*voters)
@@ -239,9 +243,9 @@ def rotate_cas(block, shell, nodes):
 
 def turn_on_peer_secret(block, shell):
     logs = start_voters(shell, block("clustering", "coppice-voter"))
-    shell.run_all(block("peer-changes", "openssl"))
-    optional, = block("peer-changes", "coppice-voter")
-    shown = Page("docs/operating/peer-changes.md").code("text")[0].splitlines()
+    shell.run_all(block("security", "openssl rand"))
+    optional, = block("security", "--peer-secret-optional")
+    shown = Page("docs/operating/security.md").section("Turn on the peer secret").code("text")[0].splitlines()
     for step in (optional, optional.replace("--peer-secret-optional", "")):
         for number, command in enumerate(for_voters(step)):
             shell.stop(logs[number])
@@ -254,8 +258,8 @@ def turn_on_peer_secret(block, shell):
 def add_users(block, shell):
     shell.serve("coppice-voter --name v1 --data-dir v1")
     shell.run("ROOT_PASSWORD=one WEB_PASSWORD=two")
-    shell.run_all(block("users", "auth enable"))
-    shell.run_all(block("users", "role add"))
+    shell.run_all(block("security", "auth enable"))
+    shell.run_all(block("security", "role add"))
     assert "green" in shell.run("etcdctl --user web:two get /app/colour")
     assert "permission denied" in shell.run("! etcdctl --user web:two get /other")
 
@@ -313,12 +317,12 @@ def slow_cluster(block, shell):
     shell.run("""list_jobs() { while sleep 0.02; do curl -so /dev/null --interface 10.0.0.7 \\
         127.0.0.1:2379/v3/kv/range -d '{"key": "L2pvYnMv", "range_end": "L2pvYnMw"}'; done; }""")
     shell.start("list_jobs")
-    search, top = block("troubleshooting", "slow request")
+    search, top = block("tracing", "slow request")
     eventually(lambda: re.search(r"Range of .{2}/jobs/.* from 10.0.0.7:.* 4 keys scanned", shell.retry(search)), 30)
     eventually(lambda: top_row(shell.run(top), "CLIENT")[-1] == "10.0.0.7", 30)
     assert top_row(shell.run(top), "PREFIX")[-1] == "/jobs/", "top names the prefix"
 
-    limit, top = block("troubleshooting", "limits.conf")
+    limit, top = block("tracing", "limits.conf")
     shell.run(limit)
 
     def is_limited():

@@ -34,7 +34,6 @@ from support.kubelet import CORE, DNS_CACHE_S, DOMAIN, ZONES, Kubelet
 
 PATIENCE_S = 400
 MAX_FAILED_WRITES = 3  # The writer has one request in flight, and a rollout stops a leader at most three times.
-PAGES = ("helm", "helm-backups")
 CONTROLLERS = ["statefulset", "deployment", "replicaset", "job", "disruption", "endpointslice", "garbagecollector",
                "persistentvolume-binder", "pvc-protection"]
 
@@ -48,7 +47,7 @@ class Operator:
         (self.folder / "bin" / "helm").symlink_to(helm)
         self.env = dict(plane.environment, HOME=str(self.folder),
                         PATH=f"{self.folder}/bin:{os.path.abspath(harness.BIN_DIR)}:{os.environ['PATH']}")
-        self.blocks = [block for page in PAGES for block in Page(f"docs/operating/{page}.md").code("sh")]
+        self.blocks = Page("docs/operating/helm.md").code("sh")
         self.followed = set()
 
     def run(self, script, fails=False):

@@ -18,7 +18,7 @@ from rounds import Rounds
 
 LASTING_TTL_S = 30 * 24 * 3600  # lastingTTL in client/leases.go
 PAGE_KEYS = 25_000
-# The causes of gaps in docs/operating/archive.md that a pause or a flood explains, and those that need a crash.
+# The causes of gaps in the manual that a pause or a flood explains, and those that need a crash.
 LAG_CAUSES = ("the learner installed a snapshot", "the learner's disk was too slow")
 CRASH_CAUSES = ("the learner restarted", "the learner's spool")
 OFFLINE = Tool(harness.COPPICECTL, wait_s=None)

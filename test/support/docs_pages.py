@@ -16,6 +16,22 @@ class Page:
         self.text = self.path.read_text(encoding="utf-8") if text is None else text
         self.prose = FENCE.sub("", self.text)
 
+    def section(self, *headings):
+        """A page with only these sections, including their subsections."""
+        return Page(self.name, "".join(map(self._section_text, headings)))
+
+    def without(self, *headings):
+        """A page with all but these sections."""
+        text = self.text
+        for heading in headings:
+            text = text.replace(self._section_text(heading), "")
+        return Page(self.name, text)
+
+    def _section_text(self, heading):
+        found = re.search(rf"^#(#+) {re.escape(heading)}\n.*?(?=^(?!\1##)##+ |\Z)", self.text, re.M | re.S)
+        assert found, f"{self.name} has no section {heading}"
+        return found[0]
+
     def code(self, language):
         return [body for kind, body in FENCE.findall(self.text) if kind == language]
 

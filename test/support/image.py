@@ -51,7 +51,8 @@ def run(*words, **options):
 
 
 def _example(text):
-    return next(block for block in Page("docs/operating/containers.md").shell_blocks() if text in block[0])
+    blocks = Page("docs/operating/install.md").section("Run in containers").shell_blocks()
+    return next(block for block in blocks if text in block[0])
 
 
 def build_from_source(checkout, archive):

@@ -9,7 +9,7 @@ from pathlib import Path
 from support.docs_pages import Page
 from support.harness import ROOT
 
-PAGE = Page("docs/operating/install.md")
+PAGE = Page("docs/operating/install.md").without("Run in containers")
 PROGRAMS = ["coppice-voter", "coppice-learner", "coppice-proxy", "coppicectl", "coppice-loadgen"]
 # The project has targets with names that Coppice uses too, and asks for an older standard.
 CONSUMER_PROJECT = """

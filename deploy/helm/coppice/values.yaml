@@ -176,7 +176,7 @@ backup:
   affinity: {}
   priorityClassName: ""
 
-# A continuous archive, which `url` or `existingClaim` turns on; see docs/operating/helm-backups.md.
+# A continuous archive, which `url` or `existingClaim` turns on; see docs/operating/helm.md.
 # Set its other flags, such as archive-retention, in learners.flags.
 archive:
   # s3://BUCKET/PREFIX. Give each release its own prefix.
