@@ -23,7 +23,7 @@ struct Choice {
 };
 
 // Decides which cluster a learner or proxy follows, at its start and later. `sightings` has one
-// element for each IP address that was asked. docs/operating/disaster-recovery.md has the rules as
+// element for each IP address that was asked. ADR 0027 has the rules as
 // a table, and ADR 0027 the reasons. Pure.
 Choice ChooseCluster(const Standing& own, std::span<const Sighting> sightings);
 
