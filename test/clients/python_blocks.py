@@ -76,7 +76,7 @@ class Wrapper:
         return self.inner.__exit__(*error)
 
 
-WRAPPERS = (lambda block: block(), wrapped, delegated, stacked, Wrapper)
+WRAPPERS = (lambda block: block(), wrapped, stacked, Wrapper)
 
 
 def rows(block, wrapper=WRAPPERS[0]):
@@ -137,12 +137,11 @@ class Case(unittest.IsolatedAsyncioTestCase):
     def each(self, makers):
         return [(name, block, make) for name, block in BLOCKS.items() for make in makers]
 
-    def assert_warned_once(self):
-        self.assertEqual([(each.category, each.filename) for each in self.warnings], [(RuntimeWarning, __file__)])
-        self.assertRegex(str(self.warnings.pop().message), r"the generator \w*rows\w*\(\) can yield")
+    def tearDown(self):
+        self.assertEqual([str(each.message) for each in self.warnings], [])
 
 
-class YieldInsideABlock(Case):
+class BlocksInGenerators(Case):
     def test_the_block_applies_to_the_generator_and_weakens_no_read_of_its_caller(self):
         for name, block, make in self.each(GENERATORS):
             kept = make(block)
@@ -150,7 +149,6 @@ class YieldInsideABlock(Case):
                 self.assertEqual((next(kept), read()), (name, IN_DOUBT[name]), make)
             kept.close()
             self.assertEqual(read(), "")
-            self.assert_warned_once()
 
     async def test_so_it_does_in_an_async_generator(self):
         for name, block, make in self.each(ASYNC_GENERATORS):
@@ -159,7 +157,6 @@ class YieldInsideABlock(Case):
                 self.assertEqual((await anext(kept), read()), (name, IN_DOUBT[name]), make)
             await asyncio.create_task(kept.aclose())
             self.assertEqual(read(), "")
-            self.assert_warned_once()
 
     async def test_a_break_weakens_no_read_of_the_caller_or_its_tasks(self):
         for make in ASYNC_GENERATORS:
@@ -222,6 +219,33 @@ class YieldInsideABlock(Case):
         with first_row() as row:
             self.assertEqual((row, read()), ("serializable", ""))
 
+    def test_nor_one_to_which_it_delegates(self):
+        for name, block in BLOCKS.items():
+            with delegated(block):
+                self.assertEqual(read(), IN_DOUBT[name])
+            self.assertEqual(read(), "")
+
+    async def test_a_block_without_a_yield_weakens_no_task_either_and_leaves_the_caller_alone(self):
+        async def pages(block, wrapper):
+            for _ in range(2):
+                with wrapper(block):
+                    page = [await read_later(), *await asyncio.gather(read_later(), asyncio.to_thread(read))]
+                yield page
+
+        for name, block, wrapper in self.each(WRAPPERS):
+            self.assertEqual([(page, read()) async for page in pages(block, wrapper)],
+                             [([name, IN_DOUBT[name], IN_DOUBT[name]], "")] * 2)
+
+    async def test_a_coroutine_that_a_generator_awaits_passes_its_block_to_tasks(self):
+        async def page():
+            with coppice.serializable():
+                return await asyncio.gather(read_later(), asyncio.to_thread(read))
+
+        async def pages():
+            yield await page()
+
+        self.assertEqual([each async for each in pages()], [["serializable"] * 2])
+
     async def test_the_callers_reads_are_not_recorded_and_ended_blocks_are_freed(self):
         async def recorder():
             with coppice.record() as reads:
@@ -239,9 +263,6 @@ class YieldInsideABlock(Case):
 
 
 class OtherBlocks(Case):
-    def tearDown(self):
-        self.assertEqual([str(each.message) for each in self.warnings], [])
-
     async def test_tasks_and_threads_inherit_a_block_and_outlive_it(self):
         for name, block, wrapper in self.each(WRAPPERS):
             with wrapper(block) as reads:
@@ -259,19 +280,20 @@ class OtherBlocks(Case):
             self.assertEqual(await asyncio.create_task(read_later()), "leased no session")
         self.assertEqual(read(), "")
 
-    async def test_a_generator_that_yields_outside_the_block_is_ordinary(self):
-        async def pages(wrapper):
-            with contextlib.nullcontext():
-                for _ in range(2):
-                    with wrapper(coppice.serializable):
-                        page = await asyncio.gather(read_later(), asyncio.to_thread(read))
-                    yield page
-                    async with async_wrapped(coppice.serializable):
-                        page = await asyncio.gather(read_later(), read_later())
-                    yield page
+    async def test_a_wrapper_is_exempt_before_and_after_its_yield(self):
+        seen = []
 
-        for wrapper in WRAPPERS:
-            self.assertEqual([(page, read()) async for page in pages(wrapper)], [(["serializable"] * 2, "")] * 4)
+        @contextlib.asynccontextmanager
+        async def around():
+            with coppice.serializable():
+                seen.append(await asyncio.create_task(read_later()))
+            yield
+            with coppice.leased():
+                seen.append(await asyncio.create_task(read_later()))
+
+        async with around():
+            seen.append(read())
+        self.assertEqual(seen, ["serializable", "", "leased"])
 
     def test_a_pytest_fixture_covers_its_test(self):
         set_up = eval("lambda fixture: next(fixture)", {"__name__": "_pytest.fixtures"})

@@ -185,9 +185,8 @@ class OnCoppice(Sessions, Case):
                 while True:
                     yield (await self.served(coppice.record())).consistency
 
-        with self.assertWarnsRegex(RuntimeWarning, "can yield inside"):
-            async for consistency in consistencies():
-                break
+        async for consistency in consistencies():
+            break
         self.assertEqual((consistency, (await self.served(coppice.record())).consistency),
                          ("serializable", "linearizable"))
 

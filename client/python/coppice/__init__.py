@@ -5,8 +5,8 @@
         await client.get(b"colour")
     print(reads.served)
 
-A `with` block applies to the attached clients' reads in its thread or task, and in tasks that it creates. If a
-generator yields inside a block, the block applies to that generator's own reads, and never weakens its caller's.
+A `with` block applies to the attached clients' reads in its thread or task, and in tasks that it creates. A block in
+a generator applies to that generator's own reads, and never weakens those of its caller or of new tasks.
 Outside any block, the listener's default applies. etcd serves all four consistencies as linearizable, except for
 a read in serializable() that also passes serializable=True.
 """

@@ -1,21 +1,19 @@
-"""Finds the generator that can yield while a block is open.
+"""Finds the generator that may yield while a block is open.
 
 A generator shares its caller's context variables, and Python reports no yield (PEP 568). So this file looks at the
-call stack, and at the bytecode of the `with` statement. Where that is unclear, it assumes a yield.
+call stack, and assumes that a generator yields inside each of its blocks.
 """
 
 import asyncio
 import contextlib
-import dis
-import functools
 import inspect
-import itertools
 from collections.abc import Iterator
 from types import CodeType, FrameType
 from typing import Any
 
 _ENTER_METHODS = frozenset({"__enter__", "__aenter__"})
 _ENTER_CALLS = _ENTER_METHODS | {"enter_context", "enter_async_context"}
+_WITH_METHODS = _ENTER_METHODS | {"__exit__", "__aexit__"}
 _FIXTURE_RUNNERS = frozenset({"_pytest.fixtures", "pytest_asyncio.plugin"})
 
 
@@ -35,8 +33,8 @@ def stack(frame: FrameType | None) -> Iterator[FrameType]:
         frame = None if frame is root else frame.f_back
 
 
-def find_holder(entering: FrameType) -> tuple[FrameType | None, bool]:
-    """Returns the generator that may yield before the block ends, or None, and whether its `with` has a yield.
+def find_holder(entering: FrameType) -> FrameType | None:
+    """Returns the generator that may yield before the block ends, or None.
 
     `entering` is the frame of a @contextmanager function that is being entered.
     """
@@ -49,13 +47,11 @@ def find_holder(entering: FrameType) -> tuple[FrameType | None, bool]:
         elif not _is_generator(code):
             if not outlives:
                 break
-        elif not outlives and not _with_has_yield(code, frame.f_lasti):
-            break
         elif _is_wrapper(frame):
             outlives = True
         else:
-            return frame, not outlives
-    return None, False
+            return frame
+    return None
 
 
 def _is_generator(code: CodeType) -> bool:
@@ -65,49 +61,10 @@ def _is_generator(code: CodeType) -> bool:
 
 
 def _is_wrapper(generator: FrameType) -> bool:
-    """Whether it yields to the body of a `with`, as a @contextmanager function does, or to a test, as a fixture does.
-
-    It may do so through `yield from`.
-    """
+    """Whether it is a @contextmanager function, which yields to the body of a `with`, or a test's fixture."""
     caller = generator.f_back
     if caller is None:
         return False
     if caller.f_globals.get("__name__") in _FIXTURE_RUNNERS:
         return True
-    if caller.f_code.co_flags & inspect.CO_GENERATOR:
-        return _delegates(caller.f_code, caller.f_lasti) and _is_wrapper(caller)
-    return caller.f_globals is vars(contextlib) and caller.f_code.co_name in _ENTER_METHODS
-
-
-@functools.lru_cache(maxsize=1024)
-def _delegates(code: CodeType, offset: int) -> bool:
-    return [each.opname for each in dis.get_instructions(code) if each.offset <= offset][-1] in ("YIELD_FROM", "SEND")
-
-
-def _yields(code: CodeType) -> Iterator[int]:
-    """Yields the offsets of the generator's yields. An `await` has the same instructions as `yield from`."""
-    for before, each in itertools.pairwise(dis.get_instructions(code)):
-        delegates = each.opname == "YIELD_FROM" or (before.opname, each.opname) == ("SEND", "YIELD_VALUE")
-        if (code.co_flags & inspect.CO_GENERATOR) if delegates else each.opname == "YIELD_VALUE":
-            yield each.offset
-
-
-@functools.lru_cache(maxsize=1024)
-def _with_has_yield(code: CodeType, entering: int) -> bool:
-    """Whether the `with` statement that is being entered at that offset has a yield in its body."""
-    instructions = list(dis.get_instructions(code))
-    for each in instructions:  # Python 3.10 has no exception table.
-        if each.offset >= entering and each.opname in ("SETUP_WITH", "SETUP_ASYNC_WITH"):
-            return any(each.offset < offset < each.argval for offset in _yields(code))
-    table = getattr(dis.Bytecode(code), "exception_entries", ())
-
-    def handlers(offset: int) -> set[int]:
-        found: set[int] = set()
-        while targets := {entry.target for entry in table if entry.start <= offset < entry.end} - found:
-            found.add(offset := targets.pop())
-        return found
-
-    exits = {each.offset for each, after in itertools.pairwise(instructions) if after.opname == "WITH_EXCEPT_START"}
-    exits -= handlers(entering)
-    own = next((entry.target for entry in table if entry.start > entering and entry.target in exits), None)
-    return own is None or any(own in handlers(offset) for offset in _yields(code))
+    return caller.f_globals is vars(contextlib) and caller.f_code.co_name in _WITH_METHODS

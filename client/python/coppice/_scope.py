@@ -1,6 +1,6 @@
 """Decides which blocks apply to a read.
 
-A block normally lives in a context variable, which tasks inherit. A block in which a generator may yield is also
+A block normally lives in a context variable, which tasks inherit. A block in a generator is also
 registered under that generator's frame, and applies in full only while the frame is on the call stack. Otherwise it
 can only make reads stricter.
 """
@@ -10,7 +10,6 @@ import contextvars
 import dataclasses
 import sys
 import threading
-import warnings
 import weakref
 from collections.abc import Iterator
 from types import FrameType
@@ -72,17 +71,6 @@ class _Entry:
     generator: FrameType | None  # that may yield inside it; None after the block has ended
     leaks: bool  # Code outside the block may find it in its context.
     within: "tuple[_Entry, ...]" = ()  # the blocks of running generators that enclose it
-    warned: bool = False
-
-    def warn(self) -> None:
-        frame = self.generator
-        if frame and not self.warned:
-            self.warned = True
-            warnings.warn_explicit(
-                f"the generator {frame.f_code.co_name}() can yield inside a coppice block, which then cannot weaken or "
-                "record the reads of its caller or of tasks; yield after the block, or use @contextmanager",
-                RuntimeWarning, frame.f_code.co_filename, frame.f_lineno, frame.f_globals.get("__name__", "<unknown>"),
-                frame.f_globals.setdefault("__warningregistry__", {}))
 
 
 _ENTRIES = contextvars.ContextVar[tuple[_Entry, ...]]("coppice", default=())
@@ -108,7 +96,6 @@ def current_scope() -> Scope:
                 scope = scope if each in applied else scope.nest(each.scope)
                 applied.add(each)
         elif entry not in running:
-            entry.warn()
             # The caller may rely on an open block, and nothing tells whether another task was created inside it.
             if entry.generator or entry.home() is not _home():
                 scope = scope.nest_in_doubt(entry.scope)
@@ -128,11 +115,9 @@ def block(choice: Metadata = (), in_session: bool = True) -> Iterator[Reads]:
 
 
 def _enter(scope: Scope) -> tuple[_Entry, contextvars.Token[tuple[_Entry, ...]]]:
-    generator, has_yield = find_holder(sys._getframe(1))
+    generator = find_holder(sys._getframe(1))
     home = _home()
     entry = _Entry(scope, weakref.ref(home), generator, leaks=bool(generator))
-    if has_yield:
-        entry.warn()
     if generator:
         _BY_GENERATOR[generator] = (*_BY_GENERATOR.get(generator, ()), entry)
     else:
