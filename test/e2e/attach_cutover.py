@@ -8,11 +8,10 @@ import itertools
 import os
 import threading
 
-import attach_rig as rig
 import harness
-from attach_rig import FAILED_PRECONDITION, alarms, attach_status, keys, revision
 from harness import eventually
-from support import attached
+from support import attach_rig as rig, attached
+from support.attach_rig import FAILED_PRECONDITION, alarms, attach_status, keys, revision
 from support.auth_client import BAD_TOKEN, DENIED, LOGIN_FAILED, NO_USER, OK, expect, password_of, prefix
 
 FENCED = (15, "etcdserver: corrupt cluster")

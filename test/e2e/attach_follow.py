@@ -5,10 +5,10 @@ import contextlib
 import os
 import subprocess
 
-import attach_rig as rig
 import harness
-from attach_rig import ALL_KEYS, FAILED_PRECONDITION, attach_status, check_equal, keys, revision
 from harness import eventually
+from support import attach_rig as rig
+from support.attach_rig import ALL_KEYS, FAILED_PRECONDITION, attach_status, check_equal, keys, revision
 from support.auth_client import OK, expect, prefix
 
 COMPACTED = (11, "etcdserver: mvcc: required revision has been compacted")

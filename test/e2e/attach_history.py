@@ -6,10 +6,10 @@ import re
 import shutil
 import subprocess
 
-import attach_rig as rig
 import harness
 from cluster.etcd import find_etcdutl
 from harness import LOADGEN, eventually
+from support import attach_rig as rig
 from support.auth_client import OK
 
 LOAD_S = 20

@@ -8,11 +8,10 @@ import socket
 import threading
 import time
 
-import attach_rig as rig
 import harness
 from cluster.gateway import http_get
 from harness import eventually
-from support import attached
+from support import attach_rig as rig, attached
 from support.auth_client import DENIED, OK, Client, expect, password_of
 from support.writers import no_write_fails
 

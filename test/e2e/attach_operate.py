@@ -10,13 +10,12 @@ import tarfile
 import time
 from pathlib import Path
 
-import attach_rig as rig
 import harness
-from attach_rig import attach_status, check_equal, revision
 from cluster.etcd import version_of
 from cluster.ports import take_base_port
 from harness import eventually
-from support import attached
+from support import attach_rig as rig, attached
+from support.attach_rig import attach_status, check_equal, revision
 from support.auth_client import BAD_TOKEN, DENIED, OK, expect, password_of, prefix
 
 ALONE = (1, 0, 0)

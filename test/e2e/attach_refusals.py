@@ -6,13 +6,12 @@ import re
 import shutil
 import subprocess
 
-import attach_rig as rig
 import harness
-from attach_rig import alarms, attach_status, keys, revision
 from cluster.certificates import Authority
 from cluster.wait import becomes_true
 from harness import eventually
-from support import attached
+from support import attach_rig as rig, attached
+from support.attach_rig import alarms, attach_status, keys, revision
 from support.auth_client import OK, Client, expect, password_of
 
 EX_CONFIG = 78

@@ -15,9 +15,8 @@ import tempfile
 import textwrap
 from pathlib import Path
 
-import attach_rig
 import harness
-from support import attached, lagging
+from support import attach_rig, attached, lagging
 from support.docs_pages import ROOT, Page
 
 MANUAL = Page("docs/using/clients.md")

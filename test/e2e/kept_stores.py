@@ -10,9 +10,8 @@ import sys
 from pathlib import Path
 
 import harness
-import attach_rig
 from harness import coppicectl, eventually
-from support import namespaces
+from support import attach_rig, namespaces
 from support.auth_client import Client
 from support.docs_pages import Page
 from support.stubs import channel

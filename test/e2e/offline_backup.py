@@ -15,12 +15,11 @@ import tempfile
 from pathlib import Path
 from unittest import mock
 
-import attach_rig
 import harness
 from harness import eventually
 from cluster import is_paused
 from cluster.ctl import Tool, environment
-from support import auth_cluster
+from support import attach_rig, auth_cluster
 from support.auth_client import DENIED, METHODS, NO_USER, OK, expect, password_of, prefix
 from support.releases import FIXTURES, NO_READ_LEASES, ctl, history, read_lease_list, try_ctl
 

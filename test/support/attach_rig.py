@@ -1,4 +1,4 @@
-"""The two clusters of attach.py, and the comparisons that its cases share."""
+"""An etcd and a cluster that is attached to it, and the comparisons between them."""
 
 import contextlib
 import functools
@@ -8,9 +8,8 @@ import socket
 import tempfile
 import threading
 
-import harness
-from harness import eventually
-from support import attached, auth_cluster
+from support import attached, auth_cluster, harness
+from support.harness import eventually
 
 ALL_KEYS = {"key": b"\0", "range_end": b"\0"}
 FAILED_PRECONDITION = 9
