@@ -1,4 +1,7 @@
-"""Programs in this folder import this first. It makes the packages `support` and `cluster` importable."""
+"""Suites import this first, through a symbolic link in their folder.
+
+It makes the packages `support` and `cluster` importable.
+"""
 
 import sys
 from pathlib import Path

@@ -38,8 +38,10 @@ def check_python_imports(tree: Any) -> Iterator[Finding]:
     edges: dict[tuple[str, str], tuple[str, int]] = {}  # the first import from one folder of another
     for path, line, target in imports(tree):
         source, folder = os.path.dirname(path), os.path.dirname(target)
-        if folder == "test/e2e" and tree.executable(target):
+        if target.startswith("test/e2e/") and tree.executable(target):
             yield path, line, f"imports the suite {target}; move what it needs to test/support", "suite-import"
+        elif source != folder and target.startswith("test/e2e/") and not target.endswith("/harness.py"):
+            yield path, line, f"imports {target} from another folder; move it to test/support", "suite-import"
         if source != folder:
             edges.setdefault((source, folder), (path, line))
     for (source, folder), (path, line) in edges.items():

@@ -135,14 +135,20 @@ class TidyTest(unittest.TestCase):
         self.assert_finds("arrows", "proxy/routing/address.cc", "must not include proxy/pool/pool.h")
 
     def test_importing_a_suite(self):
-        for path in ("test/e2e/network.py", "test/support/__init__.py", "test/support/network.py", "test/e2e/cases.py"):
+        for path in ("test/e2e/api/network.py", "test/e2e/api/cases.py", "test/support/__init__.py",
+                     "test/support/network.py"):
             self.plant(path, "")
-        os.chmod(os.path.join(self.root, "test/e2e/network.py"), 0o755)
-        self.plant("test/e2e/tls.py", "import cases\nfrom support import network\n")
+        os.chmod(os.path.join(self.root, "test/e2e/api/network.py"), 0o755)
+        self.plant("test/e2e/api/tls.py", "import cases\nfrom support import network\n")
         self.assertEqual(tidy.run(self.root), [])
         for line in ("import network", "from network import url", "def f():\n    import network as other"):
-            self.plant("test/e2e/tls.py", line)
-            self.assert_finds("suite-import", "test/e2e/tls.py", "test/e2e/network.py")
+            self.plant("test/e2e/api/tls.py", line)
+            self.assert_finds("suite-import", "test/e2e/api/tls.py", "test/e2e/api/network.py")
+
+    def test_importing_from_another_folder_of_suites(self):
+        self.plant("test/e2e/api/cases.py", "")
+        self.plant("test/e2e/security/tls.py", "import cases")
+        self.assert_finds("suite-import", "test/e2e/security/tls.py", "test/e2e/api/cases.py from another folder")
 
     def test_python_folders_in_a_circle(self):
         self.plant("loadgen/driver.py", "from support import kube")

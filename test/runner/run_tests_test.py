@@ -35,7 +35,7 @@ def planned(mode):
     args = run_tests.parse_args([mode])
     step = mock.Mock(options=args.options, **{"run.return_value": (0, ""), "must.return_value": ""})
     step.suite.side_effect = lambda path, *words, env=None: plan["suites"].append(
-        [os.path.relpath(path, suites.FOLDER), *words])
+        [path.name if path in suites.programs() else steps.ROOT / path, *words])
 
     def tests(build, _step, label):
         return LABELS[label] | ({"release_only"} if (build, label) == (builds.RELEASE, "unit") else set())
@@ -69,8 +69,15 @@ class SelectionTest(unittest.TestCase):
             with contextlib.redirect_stderr(io.StringIO()), self.assertRaises(SystemExit):
                 selected(*words)
 
+    def test_each_name_means_one_suite_that_can_import_the_harness(self):
+        for name, *_ in planned("--all")["suites"]:
+            self.assertTrue(os.access(suites.find(name), os.X_OK), name)
+        for path in suites.programs():
+            self.assertEqual(suites.find(path.name), path)
+            self.assertEqual(path.with_name("harness.py").resolve(), suites.FOLDER / "harness.py")
+
     def test_every_suite_runs_whole_in_some_step(self):
-        executables = {path.name for path in suites.FOLDER.glob("*.py") if os.access(path, os.X_OK)}
+        executables = {path.name for path in suites.FOLDER.rglob("*.py") if os.access(path, os.X_OK)}
         in_ci, in_all = planned("--ci")["suites"], planned("--all")["suites"]
         self.assertLessEqual(executables - {"attach.py", "clients.py"},
                              {suite[0] for suite in in_all if len(suite) == 1})

@@ -218,21 +218,21 @@ def containers(step: Step) -> None:
 def clone(step: Step) -> None:
     """FetchContent; a clone that is built without a preset, installed and deleted; the image, built from source"""
     compile_programs(step)
-    step.suite(suites.FOLDER / suites.FROM_SOURCE)
-    step.suite(suites.FOLDER / suites.FROM_SOURCE, "clone", "image")
+    step.suite(suites.find(suites.FROM_SOURCE))
+    step.suite(suites.find(suites.FROM_SOURCE), "clone", "image")
 
 
 def optimized(step: Step) -> None:
     """the packages' profile-guided build, and a cluster of its programs"""
     if "[-Wodr]" in step.must("deploy/optimized_build.py"):  # only link-time optimization detects this
         raise Failure("the linker found a violation of the One Definition Rule")
-    step.suite(suites.FOLDER / "first.py", env={"COPPICE_BIN_DIR": str(ROOT / "build-optimized" / "bin")})
+    step.suite(suites.find("first.py"), env={"COPPICE_BIN_DIR": str(ROOT / "build-optimized" / "bin")})
 
 
 def conda_forge(step: Step) -> None:
     """the README's commands without root or Debian's packages, their tarball, and data from both builds"""
     compile_programs(step)
-    step.suite(suites.FOLDER / suites.CONDA_FORGE)
+    step.suite(suites.find(suites.CONDA_FORGE))
 
 
 def hostile(step: Step) -> None:

@@ -66,11 +66,20 @@ TMPFS = "/dev/shm"
 TMPFS_FREE_BYTES_MIN = 8 << 30
 
 
+def programs(folder: Path = FOLDER) -> list[Path]:
+    """Returns the suites in all subfolders. Every executable is a suite, and its file name is the suite's name."""
+    return [path for path in folder.rglob("*") if path.is_file() and os.access(path, os.X_OK)]
+
+
+def find(name: str, folder: Path = FOLDER) -> Path:
+    """Returns the suite with that name. Any other name is a path that is relative to `folder`."""
+    return next((path for path in programs(folder) if path.name == name), folder / name)
+
+
 def for_ci(folder: Path = FOLDER) -> list[list[str]]:
-    """Returns the name and arguments of each suite that CI runs beside WAITING. Every executable is a suite."""
+    """Returns the name and arguments of each suite that CI runs beside WAITING."""
     elsewhere = HEAVY + CONSUMERS + DEPLOYMENT + CONTAINERS + AUTOSCALING + WAITING + [[CONDA_FORGE], [FROM_SOURCE]]
-    names = [path.name for path in folder.iterdir() if path.is_file() and os.access(path, os.X_OK)
-             and (path.name in CI_ARGUMENTS or [path.name] not in elsewhere)]
+    names = [path.name for path in programs(folder) if path.name in CI_ARGUMENTS or [path.name] not in elsewhere]
     return [[name, *CI_ARGUMENTS.get(name, [])] for name in sorted(names, key=lambda n: (n not in LONGEST, n))]
 
 
@@ -93,7 +102,7 @@ def run(step: Step, suites: Sequence[Sequence[str]], folder: Path = FOLDER,
         with tempfile.TemporaryDirectory(prefix="e2e-", dir=scratch_parent(name), ignore_cleanup_errors=True) as data:
             os.chmod(data, 0o755)  # some servers run as another user
             with COMPILERS.paused() if name in TIMED else contextlib.nullcontext():
-                step.suite(folder / name, *arguments, env={"TMPDIR": data}, limit_s=SUITE_LIMIT_S)
+                step.suite(find(name, folder), *arguments, env={"TMPDIR": data}, limit_s=SUITE_LIMIT_S)
 
     with concurrent.futures.ThreadPoolExecutor(min(step.options.jobs, PARALLEL_MAX)) as pool, \
             concurrent.futures.ThreadPoolExecutor(1) as lane:

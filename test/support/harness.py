@@ -1,6 +1,6 @@
 """What the end-to-end tests share: free ports, an etcd to compare with, a Coppice cluster, cases.
 
-A suite is an executable in test/e2e that reports its cases to `Results`; a case is a function
+A suite is an executable under test/e2e that reports its cases to `Results`; a case is a function
 that raises (an assertion will do) when it fails.
 """
 

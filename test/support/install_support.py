@@ -61,7 +61,7 @@ def publish(repository):
     for name in run("git", "ls-files", "--cached", "--others", "--exclude-standard", cwd=ROOT).splitlines():
         if Path(ROOT, name).is_file():
             (repository / name).parent.mkdir(parents=True, exist_ok=True)
-            shutil.copy(Path(ROOT, name), repository / name)
+            shutil.copy(Path(ROOT, name), repository / name, follow_symlinks=False)
     settings = ["-c", "user.name=test", "-c", "user.email=", "-c", "commit.gpgsign=false"]
     for words in (["init", "--initial-branch=main"], ["add", "."], ["commit", "--message=test"]):
         run("git", *settings, *words, cwd=repository)

@@ -25,7 +25,7 @@ def main():
             if done.returncode != 0:
                 return harness.skip_suite(f"opentelemetry-proto needs python3-venv and PyPI: {done.stdout[-400:]}")
         open(COMPLETE, "w", encoding="utf-8").close()
-    os.execv(PYTHON, [PYTHON, os.path.join(harness.ROOT, "test", "e2e", "otlp_cases.py")])
+    os.execv(PYTHON, [PYTHON, os.path.join(harness.ROOT, "test/e2e/monitoring/otlp_cases.py")])
 
 
 if __name__ == "__main__":

@@ -71,7 +71,7 @@ def reads(cluster):
 
 def computations_are_right(page):
     with status_mock.serve(lambda: status_mock.made_up_report(1)) as url, \
-            open(os.path.join(harness.ROOT, "test", "e2e", "status_model_test.js"), encoding="utf-8") as test:
+            open(os.path.join(harness.ROOT, "test/e2e/monitoring/status_model_test.js"), encoding="utf-8") as test:
         page.open(url)
         eventually(lambda: rows(page))
         failures = page.evaluate(f"({test.read()})()")
