@@ -1,6 +1,6 @@
 package coppice
 
-// test/e2e/client_packages.py runs these tests beside an etcd with two attached clusters, and again
+// test/e2e/clients/client_packages.py runs these tests beside an etcd with two attached clusters, and again
 // after the cutover of the first.
 
 import (
@@ -24,7 +24,7 @@ func connectPlain(t *testing.T, node string, session *Session) *clientv3.Client 
 // beginAtEtcd returns a new session that has read from etcd, and the client that did.
 func beginAtEtcd(t *testing.T) (*Session, *clientv3.Client) {
 	if os.Getenv("ATTACHED_ETCD") == "" {
-		t.Skip("run test/e2e/client_packages.py")
+		t.Skip("run test/e2e/clients/client_packages.py")
 	}
 	session := new(Session)
 	etcd := connectPlain(t, "ATTACHED_ETCD", session)

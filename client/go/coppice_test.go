@@ -1,6 +1,6 @@
 package coppice
 
-// test/e2e/client_packages.py starts the clusters for these tests, and describes them in the
+// test/e2e/clients/client_packages.py starts the clusters for these tests, and describes them in the
 // environment. Every client logs in over TLS.
 
 import (
@@ -34,7 +34,7 @@ func must[T any](value T, err error) T {
 // connect returns a client of the session, or a plain one if that is nil.
 func connect(t *testing.T, node string, session *Session) *clientv3.Client {
 	if os.Getenv("APP_CA") == "" {
-		t.Skip("run test/e2e/client_packages.py")
+		t.Skip("run test/e2e/clients/client_packages.py")
 	}
 	roots := x509.NewCertPool()
 	roots.AppendCertsFromPEM(must(os.ReadFile(os.Getenv("APP_CA"))))

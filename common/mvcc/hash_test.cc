@@ -1,4 +1,4 @@
-// The numbers are what etcd 3.4.23 gave for the same commands; test/e2e/corruption.py compares
+// The numbers are what etcd 3.4.23 gave for the same commands; corruption.py compares
 // more.
 
 #include <gtest/gtest.h>

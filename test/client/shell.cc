@@ -1,4 +1,4 @@
-// Lets test/e2e/cpp_client.py call the client library's leases, sessions, mutexes and elections.
+// Lets cpp_client.py call the client library's leases, sessions, mutexes and elections.
 //
 //   client-shell ENDPOINT[,ENDPOINT...] [USER PASSWORD]
 //

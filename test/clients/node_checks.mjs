@@ -1,4 +1,4 @@
-// test/e2e/client_packages.py puts this in place of the last line of the manual's Node.js program.
+// test/e2e/clients/client_packages.py puts this in place of the last line of the manual's Node.js program.
 /* global client, consistency, InterceptingCall */
 
 import assert from "assert";

@@ -1,6 +1,6 @@
 """Moves sessions of client/python from etcd to a Coppice that is attached to it: python_attached.py aetcd|etcd3
 
-test/e2e/client_packages.py runs this beside an etcd with two attached clusters, and again after the first's cutover.
+client_packages.py runs this beside an etcd with two attached clusters, and again after the first's cutover.
 """
 
 import asyncio

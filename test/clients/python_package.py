@@ -1,6 +1,6 @@
 """Tests client/python with one library: python_package.py aetcd|etcd3 [unittest's arguments]
 
-test/e2e/client_packages.py starts the clusters, and describes them in the environment. Every client logs in over TLS.
+client_packages.py starts the clusters, and describes them in the environment. Every client logs in over TLS.
 """
 
 import asyncio

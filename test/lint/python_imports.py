@@ -1,4 +1,7 @@
-"""The import rules for Python, as checks for tidy.py: nothing imports a suite, and folders form no circle."""
+"""The import rules for Python, as checks for tidy.py.
+
+Nothing imports a suite, or a module from another folder of suites, and folders form no circle.
+"""
 
 import ast
 import os

@@ -3,7 +3,7 @@
 
     COPPICE_BIN_DIR=PROGRAMS_OF_THE_RELEASE test/upgrade/make_archive.py NAME
 
-test/e2e/archive.py reads every such fixture.
+test/e2e/backup/archive.py reads every such fixture.
 """
 
 import json

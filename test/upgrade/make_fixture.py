@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Writes fixtures/NAME.tar.xz: the data directories of a small cluster, and what that cluster served.
 
-Run it with the programs of the release in question. test/e2e/old_data.py opens every fixture.
+Run it with the programs of the release in question. test/e2e/config/old_data.py opens every fixture.
 
     a464c51              no options
     db6f48a              --leases --members

@@ -3,7 +3,7 @@
 
     COPPICE_BIN_DIR=PROGRAMS_OF_THE_RELEASE test/upgrade/make_following.py NAME
 
-`test/e2e/attach.py 3.5 single` opens it.
+`test/e2e/attach/attach.py 3.5 single` opens it.
 """
 
 import contextlib

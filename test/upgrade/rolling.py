@@ -2,7 +2,7 @@
 """Rolling upgrades from the previous release, and rollbacks, under a load whose history is checked.
 
 That release is built from this repository's git history into build/releases/COMMIT, once. Programs that are
-already in that directory are used as they are. test/e2e/old_data.py starts the stopped clusters of older releases.
+already in that directory are used as they are. old_data.py starts the stopped clusters of older releases.
 """
 
 import concurrent.futures

@@ -1,6 +1,6 @@
 package session
 
-// test/e2e/sessions.py runs these tests, and names the nodes in the environment.
+// test/e2e/clients/sessions.py runs these tests, and names the nodes in the environment.
 
 import (
 	"context"
@@ -29,7 +29,7 @@ func must[T any](value T, err error) T {
 
 func connect(t *testing.T, node string, options []grpc.DialOption) *clientv3.Client {
 	if os.Getenv(node) == "" {
-		t.Skip("run test/e2e/sessions.py")
+		t.Skip("run test/e2e/clients/sessions.py")
 	}
 	client := must(clientv3.New(clientv3.Config{Endpoints: []string{os.Getenv(node)}, DialOptions: options}))
 	t.Cleanup(func() { client.Close() })

@@ -5,7 +5,7 @@ Without arguments: for each case an etcd, and for each tier a small cluster, all
 they are. Masked: ids, version, sizes, raft term and index (commands.py); nothing else. Addresses are compared by what
 they are. A learner's own role is expected of a learner: `IS LEADER` false, `IS LEARNER` true.
 
-  test/e2e/conformance.py [--tier TIER] [--case NAME] [--threads N]
+  test/e2e/api/conformance.py [--tier TIER] [--case NAME] [--threads N]
 """
 
 import argparse

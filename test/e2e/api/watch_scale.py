@@ -1,7 +1,7 @@
 #!/usr/bin/python3
 """Watches share one subscription per proxy, stay within the memory limit, and report progress that is current.
 
-  test/e2e/watch_scale.py [WORD...]     runs the cases whose names contain a word; by default all but `stalled`
+  test/e2e/api/watch_scale.py [WORD...]     runs the cases whose names contain a word; by default all but `stalled`
 """
 
 import concurrent.futures

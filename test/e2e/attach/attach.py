@@ -1,7 +1,7 @@
 #!/usr/bin/python3
 """Coppice attaches to etcd, follows it and takes over.
 
-  test/e2e/attach.py [3.5] [3.6] [3.7] [follow] [diverge] [cutover] [users] [refusals] [history]
+  test/e2e/attach/attach.py [3.5] [3.6] [3.7] [follow] [diverge] [cutover] [users] [refusals] [history]
                      [rules] [upkeep] [single] [link]
 
 A release runs the cases against that etcd, which is built with Go on first use. Without one, or if it cannot be built,

@@ -1,8 +1,8 @@
 #!/usr/bin/python3
 """Tests the Go and Python packages and coppicectl's minimum revision, on Coppice and on etcd, with TLS and a login.
 
-  test/e2e/client_packages.py            with the etcd clients of Debian and of client/go/go.mod
-  test/e2e/client_packages.py install    follows the manual in empty folders, with today's clients from the registries
+  client_packages.py            with the etcd clients of Debian and of client/go/go.mod
+  client_packages.py install    follows the manual in empty folders, with today's clients from the registries
 """
 
 import contextlib

@@ -2,7 +2,7 @@
 """Official and common clients, unmodified, through a proxy: test/clients has a program for each. One whose
 toolchain is absent or too old, or whose packages cannot be fetched, is left out, and the run says so.
 
-  test/e2e/clients.py [python] [etcdctl] [go] [old_go] [java] [rust] [plain] [auth]     default: all
+  test/e2e/clients/clients.py [python] [etcdctl] [go] [old_go] [java] [rust] [plain] [auth]     default: all
 
 `plain` runs them with authentication off. `auth` runs them as a user with a short-lived token, which a lease and a
 watch must outlive; auth_cluster.py explains how to run that against etcd.

@@ -2,7 +2,7 @@
 """Patroni keeps two PostgreSQL servers' leader in Coppice, through a proxy: it elects, replicates, switches
 over, and survives the death of Coppice's leader and of the primary. Both are Debian's.
 
-  test/e2e/patroni.py [plain] [auth] [attach]     default: all
+  test/e2e/clients/patroni.py [plain] [auth] [attach]     default: all
 
 With `auth`, Patroni is a user with rights to its own prefix and a token that is shorter-lived than its lease.
 auth_cluster.py explains how to run that against etcd. With `attach`, Coppice is attached to etcd and cuts over.

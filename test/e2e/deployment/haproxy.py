@@ -2,9 +2,9 @@
 """The HAProxy configurations of docs/operating/load-balancers.md, unchanged but for addresses: etcdctl puts, gets
 and watches through HAProxy while nodes are drained and killed, and a node that is not ready gets nothing.
 
-  test/e2e/haproxy.py             all cases, with a short connection age
-  test/e2e/haproxy.py age         only those of the connection age and the PROXY protocol
-  test/e2e/haproxy.py measure     how a third proxy gets its share at the documented age; takes five minutes
+  test/e2e/deployment/haproxy.py             all cases, with a short connection age
+  test/e2e/deployment/haproxy.py age         only those of the connection age and the PROXY protocol
+  test/e2e/deployment/haproxy.py measure     how a third proxy gets its share at the documented age; takes five minutes
 """
 
 import contextlib

@@ -1,8 +1,8 @@
 #!/usr/bin/python3
 """Runs clients through Debian's nginx, with the configurations of docs/operating/load-balancers.md.
 
-  test/e2e/nginx.py          the quick cases; for idle streams, nginx's default timeouts are shortened
-  test/e2e/nginx.py long     planned stops, and streams that are idle for longer than the real default of a minute
+  nginx.py          the quick cases; for idle streams, nginx's default timeouts are shortened
+  nginx.py long     planned stops, and streams that are idle for longer than the real default of a minute
 """
 
 import contextlib

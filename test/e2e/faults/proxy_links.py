@@ -1,7 +1,7 @@
 #!/usr/bin/python3
 """A proxy keeps working over narrow and partly cut links to its backends, and says when it cannot.
 
-  test/e2e/proxy_links.py [long]     `long` runs the cases that move many megabytes instead
+  test/e2e/faults/proxy_links.py [long]     `long` runs the cases that move many megabytes instead
 """
 
 import collections

@@ -1,7 +1,7 @@
 #!/usr/bin/python3
 """Crowds of clients list at once. All get their answers, and no node exceeds its --memory-limit.
 
-  test/e2e/list_storms.py [long]     `long` runs the remaining kinds of lists instead
+  test/e2e/limits/list_storms.py [long]     `long` runs the remaining kinds of lists instead
 """
 
 import asyncio

@@ -1,7 +1,7 @@
 #!/usr/bin/python3
 """Crowds of clients send large requests at once. All succeed, and no node exceeds its --memory-limit.
 
-  test/e2e/put_storms.py [long]     `long` instead has 1,000 clients write megabytes each, at every tier; it needs Go
+  put_storms.py [long]     `long` instead has 1,000 clients write megabytes each, at every tier; it needs Go
 """
 
 import collections

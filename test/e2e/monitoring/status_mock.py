@@ -1,6 +1,6 @@
 """Serves the status page from its sources, so that editing it needs no build.
 
-    python3 test/e2e/status_mock.py [--learners N] [--leased-prefixes N] [--etcd STATE] [--node HOST:METRICS_PORT]
+    python3 status_mock.py [--learners N] [--leased-prefixes N] [--etcd STATE] [--node HOST:METRICS_PORT]
 
 The data is that of a made-up cluster, or of a running node.
 """

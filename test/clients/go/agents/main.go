@@ -1,4 +1,4 @@
-// Plays a fleet with one of etcd's Go clients for each agent, for test/e2e/fleet_clients.py.
+// Plays a fleet with one of etcd's Go clients for each agent, for test/e2e/clients/fleet_clients.py.
 //
 // It takes the options of `coppice-loadgen run fleet` that loadgen/rehearsal passes, and the same commands on standard
 // input. A client connects to every target and hides its reconnects, so an agent counts as up once it has started.

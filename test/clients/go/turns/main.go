@@ -1,4 +1,4 @@
-// Takes turns at a lock with etcd's concurrency package, for test/e2e/lock_turns.py.
+// Takes turns at a lock with etcd's concurrency package, for test/e2e/api/lock_turns.py.
 //
 //	turns LOCK MARKER ENDPOINT...
 //

@@ -1,4 +1,4 @@
-// Takes turns at a lock with jetcd, which calls the Lock service, for test/e2e/lock_turns.py.
+// Takes turns at a lock with jetcd, which calls the Lock service, for test/e2e/api/lock_turns.py.
 //
 //   Turns LOCK MARKER ENDPOINT...
 //
