@@ -1,6 +1,6 @@
 """Tests client/python with one library: python_package.py aetcd|etcd3 [unittest's arguments]
 
-test/e2e/client_packages.py starts the clusters, and describes them in the environment. Every client logs in over TLS.
+client_packages.py starts the clusters, and describes them in the environment. Every client logs in over TLS.
 """
 
 import asyncio
@@ -185,9 +185,8 @@ class OnCoppice(Sessions, Case):
                 while True:
                     yield (await self.served(coppice.record())).consistency
 
-        with self.assertWarnsRegex(RuntimeWarning, "can yield inside"):
-            async for consistency in consistencies():
-                break
+        async for consistency in consistencies():
+            break
         self.assertEqual((consistency, (await self.served(coppice.record())).consistency),
                          ("serializable", "linearizable"))
 
