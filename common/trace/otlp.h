@@ -13,7 +13,7 @@
 #include "common/trace/span.h"
 
 // The messages of OTLP's TraceService (opentelemetry/proto/collector/trace/v1), encoded by hand.
-// test/e2e/tracing_otlp.py decodes them with OpenTelemetry's own package. Thread: any.
+// test/e2e/monitoring/tracing_otlp.py decodes them with OpenTelemetry's own package. Thread: any.
 namespace coppice::trace {
 
 constexpr std::string_view kExportPath =
