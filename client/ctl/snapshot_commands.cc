@@ -133,7 +133,7 @@ class SaveCommand final : public Command {
     if (Outcome failed = ChooseBackupSource(context, source)) return failed;
     std::string version;
     const Status saved = SaveBackup(path, to_stdout_, [&](const BackupSink& add) {
-      return Fetch(*source.stubs, context.options, source.token, add, version);
+      return Fetch(source, context.options, add, version);
     });
     if (!saved.ok()) return Failure{kExitInterrupted, Named(path, saved)->message};
     if (!source.current.ok()) {
@@ -173,16 +173,18 @@ class SaveCommand final : public Command {
     return {};
   }
 
-  static Status Fetch(const Stubs& stubs, const Options& options, const std::string& token,
-                      const BackupSink& add, std::string& version) {
+  static Status Fetch(const BackupSource& source, const Options& options, const BackupSink& add,
+                      std::string& version) {
     grpc::ClientContext call;
-    if (!token.empty()) call.AddMetadata(std::string(client::kTokenKey), token);
+    if (!source.token.empty()) call.AddMetadata(std::string(client::kTokenKey), source.token);
+    // A proxy may ask another node than the one that answered the check.
+    if (source.current.ok()) call.AddMetadata("coppice-consistency", "linearizable");
     // The default timeout is too short for a backup, so only an explicit one applies.
     if (options.command_timeout_given) {
       call.set_deadline(std::chrono::system_clock::now() +
                         std::chrono::microseconds(options.command_timeout));
     }
-    const auto stream = stubs.maintenance->Snapshot(&call, {});
+    const auto stream = source.stubs->maintenance->Snapshot(&call, {});
     etcdserverpb::SnapshotResponse response;
     ProgressBar bar("Saving", ProgressUnit::kBytes);
     std::uint64_t received = 0;

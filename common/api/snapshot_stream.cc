@@ -7,6 +7,7 @@
 
 #include "common/api/errors.h"
 #include "common/api/identity.h"
+#include "common/api/metadata.h"
 #include "common/base/coding.h"
 
 namespace coppice::api {
@@ -125,7 +126,8 @@ void SnapshotStream::OnMessage(rpc::Call& call, std::string_view /*message*/) {
   Request request;
   request.method = Method::kSnapshot;
   request.principal = PrincipalOf(call);
-  request.consistency.mode = ReadMode::kSerializable;
+  const bool current = call.metadata().values[kConsistencyKey] == "linearizable";
+  request.consistency.mode = current ? ReadMode::kLinearizable : ReadMode::kSerializable;
   request.deadline = call.deadline();
   request.origin = call.origin();
   auto replier = std::make_unique<FileReplier>(std::move(sender), request);

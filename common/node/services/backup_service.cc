@@ -205,6 +205,15 @@ void BackupService::Register(MethodTable& table) {
 }
 
 void BackupService::Snapshot(const api::Request& request, std::unique_ptr<api::Replier> replier) {
+  if (request.consistency.mode == ReadMode::kLinearizable) {
+    Question then = [this, now = request](const mvcc::ReadView& /*view*/,
+                                          std::unique_ptr<api::Replier> to,
+                                          const api::Served& /*served*/) mutable {
+      now.consistency.mode = ReadMode::kSerializable;
+      Snapshot(now, std::move(to));
+    };
+    return state_.Read(request, std::move(then), std::move(replier));
+  }
   if (*backups_ >= kBackupsMax) return replier->Fail(TooManyBackups());
   side_->Add(std::make_unique<Measuring>(*this, request, std::move(replier)), request.origin,
              kSteps);

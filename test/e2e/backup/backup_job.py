@@ -195,6 +195,15 @@ def a_cut_off_node_gives_no_fresh_backup():
         assert job(1, "l1")[1:] == (3, False) and backups() == before
 
 
+def a_lagging_learner_behind_a_proxy_catches_up_first():
+    with tempfile.TemporaryDirectory() as folder, relayed(1, 1) as (cluster, network):
+        network.delay("v1", "l1", 0.5)
+        for revision in (2, 3):
+            put(cluster, "a")
+            coppicectl(cluster.node("p1").client, "snapshot", "save", f"{folder}/b.db")
+            assert coppicectl.json(None, "snapshot", "status", f"{folder}/b.db")["revision"] == revision
+
+
 def in_a_new_folder(case):
     with tempfile.TemporaryDirectory() as folder, contextlib.chdir(folder), harness.coppice(1) as cluster:
         case(cluster)
@@ -206,7 +215,7 @@ def main():
                   a_higher_revision_does_not_hide_another_history, a_corrupt_newer_backup_does_not_condemn_the_older,
                   overlapping_writers_leave_a_whole_backup, files_of_killed_writers_do_not_pile_up],
                  through=in_a_new_folder)
-    results.each([a_cut_off_node_gives_no_fresh_backup])
+    results.each([a_cut_off_node_gives_no_fresh_backup, a_lagging_learner_behind_a_proxy_catches_up_first])
     return results.close()
 
 
