@@ -218,7 +218,7 @@ COPPICE_FLATTEN void PendingCall::Ok(std::span<const std::string_view> pieces,
   rpc::Call* const call = Take();
   if (call == nullptr) return;
   Count(StatusCode::kOk, &served);
-  if (size > 0) NoteResponse(*call, method_, bytes_, pieces.front());
+  if (size > 0) NoteResponse(*call, method_, bytes_, pieces.front(), pieces.size() == 1);
   if (shared_ != nullptr) {
     call->BeginParts(size);
     call->AppendShared(*shared_);

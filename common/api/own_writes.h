@@ -6,6 +6,7 @@
 #include "common/api/node.h"
 #include "common/api/relayed.h"
 #include "common/api/wire/parse.h"
+#include "common/base/coding.h"
 #include "common/base/own_revision.h"
 #include "common/rpc/server.h"
 
@@ -40,13 +41,40 @@ inline void RaiseReadRevision(rpc::Call& call, Revision revision) {
   if (own != nullptr && revision >= own->read.revision) own->read = {.revision = revision};
 }
 
-// Raises the revision that a successful response shows. `response` needs to have only the header.
+// Whether a whole DeleteRangeResponse counts a key.
+inline bool DeletedKeys(std::string_view response) {
+  return !VisitFields(response, [](std::uint32_t field, std::uint64_t count, std::string_view) {
+    return field != 2 || count == 0;
+  });
+}
+
+// Whether a whole TxnResponse shows a put, or the deletion of a key.
+inline bool TxnChangedKeys(std::string_view response) {
+  constexpr std::uint32_t kResponses = 3;
+  enum : std::uint8_t { kPut = 2, kDelete = 3, kNested = 4 };  // of ResponseOp
+  const auto unchanged = [](std::uint32_t kind, std::uint64_t, std::string_view result) {
+    if (kind == kDelete) return !DeletedKeys(result);
+    return kind != kPut && (kind != kNested || !TxnChangedKeys(result));
+  };
+  return !VisitFields(response, [&](std::uint32_t field, std::uint64_t, std::string_view op) {
+    return field != kResponses || VisitFields(op, unchanged);
+  });
+}
+
+// Raises the revision that a successful response shows. Unless `whole`, it needs to have only the
+// header. A write that has changed nothing shows another client's revision, as an event does.
 inline void NoteResponse(rpc::Call& call, Method method, std::string_view request,
-                         std::string_view response) {
-  if (MayChangeKeys(method, request)) return RaiseWriteRevision(call, method, response);
-  if (method != Method::kRange && method != Method::kTxn) return;
+                         std::string_view response, bool whole = false) {
+  const bool writes = MayChangeKeys(method, request);
+  if (!writes && method != Method::kRange && method != Method::kTxn) return;
   ResponseHeader header;
-  if (ReadResponseHeader(method, response, header) != 0) RaiseReadRevision(call, header.revision);
+  if (ReadResponseHeader(method, response, header) == 0) return;
+  if (!writes) return RaiseReadRevision(call, header.revision);
+  if (whole && ((method == Method::kTxn && !TxnChangedKeys(response)) ||
+                (method == Method::kDeleteRange && !DeletedKeys(response)))) {
+    return RaiseOwnRevision(call, header.revision);
+  }
+  RaiseWriteRevision(call, header.revision);
 }
 
 // Makes a read of keys wait for the revisions. Linearizable and leased reads see current keys

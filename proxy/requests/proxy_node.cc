@@ -294,8 +294,8 @@ bool ProxyNode::PassesNewestRules(GroupId id, const links::Backend& link) {
   return status.ok();
 }
 
-// A read that missed its connection's write is repeated as a linearizable one. Any other waits for
-// its revision in the gate, and is repeated only once.
+// A read that missed its connection's write is repeated with that minimum revision. Any other waits
+// for its revision in the gate, and is repeated only once.
 bool ProxyNode::RepeatIfOlder(GroupId id, BackendId backend, std::string_view response) {
   if (!TripOf(id).reads_keys || COPPICE_MUTANT(kKeepOlderAnswer)) return true;
   const api::Request& request = *coalescer_.Find(id);
@@ -310,10 +310,8 @@ bool ProxyNode::RepeatIfOlder(GroupId id, BackendId backend, std::string_view re
   coalescer_.TakeAhead(id, ahead, [&](api::Request& again, std::unique_ptr<api::Replier> to) {
     again.own = std::exchange(again.seen, {});
     if (again.last_write > header.revision) {
-      again.consistency.mode = ReadMode::kLinearizable;
-      again.consistency.max_staleness.reset();
+      again.consistency.min_revision = again.last_write;
       again.own = {};
-      again.last_write = 0;
     }
     Enqueue(again, std::move(to), /*read=*/true, /*retry_safe=*/true);
     Count(counters_.reread);

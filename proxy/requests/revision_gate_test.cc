@@ -153,15 +153,14 @@ TEST_F(SeenRevisionTest, ALostRevisionDelaysOnlyItsConnectionAndOnlyOnce) {
   EXPECT_EQ(Total("reread"), 1U);
 }
 
-TEST_F(SeenRevisionTest, OnlyTheWriterOfAMissingRevisionWaitsForARound) {
-  for (TimedNode& node : nodes) node.round = kSecond;
+TEST_F(SeenRevisionTest, OnlyTheWriterOfAMissingRevisionKeepsWaiting) {
   const Outcome& writer = GetAfter(0, 7, 7);
   const Outcome& watcher = GetAfter(0, 7, 0);
   const Outcome& earlier_writer = GetAfter(0, 7, 5);
   EXPECT_EQ(ServerAfter(200, writer), '-');
   EXPECT_EQ(watcher.body.back(), '4');
   EXPECT_EQ(earlier_writer.body.back(), '4');
-  EXPECT_NE(ServerAfter(1000, writer), '-');
+  EXPECT_EQ(ServerAfter(1000, writer), '-');
   EXPECT_EQ(Total("reread"), 1U);
 }
 

@@ -24,8 +24,12 @@ struct Reads::Pending : replica::ReadNode, Recycled<Pending> {
   bool paced = false;     // the pacer counts it
   ReadPacing pacing;
   trace::SpanRef span;
-  // The request's minimum revision, while the read waits for its connection's own revision instead.
-  std::optional<Revision> requested_revision;
+  // What the request asked for, while the read waits for its connection's own revision instead.
+  struct Bounds {
+    Revision min_revision;
+    Time deadline;
+  };
+  std::optional<Bounds> requested;
 };
 
 }  // namespace coppice::node

@@ -117,10 +117,17 @@ void Reads::Add(const api::Request& request, Revision revision, ReadBody&& body,
                 std::unique_ptr<api::Replier> replier) {
   arrived_.push_back(MakePending(request, std::move(body), std::move(replier)));
   arrived_.back()->revision = revision;
-  if (request.own.revision == 0) return;
-  // Events come from this node's own store, so a revision that it lacks is that of a write.
-  Pending& read = *arrived_.back();
-  read.requested_revision = std::exchange(read.consistency.min_revision, request.own.revision);
+  if (request.own.revision != 0) AwaitOwn(request, *arrived_.back());
+}
+
+void Reads::AwaitOwn(const api::Request& request, Pending& read) {
+  const Revision applied = store_.View(options_.loop).revision;
+  const bool lacks_write = request.last_write > applied;
+  const Time until = lacks_write ? kNever : request.own.WaitUntil(shortest_round_);
+  if (request.own.revision <= applied || until <= io_loop_.now()) return;
+  read.requested = Pending::Bounds{read.consistency.min_revision, read.deadline};
+  read.consistency.min_revision = request.own.revision;
+  read.deadline = std::min(read.deadline, until);
 }
 
 void Reads::AddSurvey(const api::Request& request, Survey survey,
@@ -283,9 +290,10 @@ void Reads::Answer(replica::ReadNode& node, replica::ReadVerdict verdict) {
   PendingPtr read(static_cast<Pending*>(&node));
   if (std::exchange(read->paced, false)) pacer_.Ended();
   if (read->span) read->span->EndPhase();
-  if (verdict == replica::ReadVerdict::kFutureRevision && read->requested_revision) {
-    // Not even the leader has the write, as after the restore of an attached etcd.
-    read->consistency.min_revision = *std::exchange(read->requested_revision, std::nullopt);
+  if (verdict != replica::ReadVerdict::kServe && read->requested) {
+    read->consistency.min_revision = read->requested->min_revision;
+    read->deadline = read->requested->deadline;  // It has passed if a write was awaited in vain.
+    read->requested.reset();
     arrived_.push_back(std::move(read));
     return options_.wake();
   }

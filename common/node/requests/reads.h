@@ -102,6 +102,7 @@ class Reads {
 
   static PendingPtr MakePending(const api::Request& request, ReadBody&& body,
                                 std::unique_ptr<api::Replier> replier);
+  void AwaitOwn(const api::Request& request, Pending& read);
   bool HoldsLeasesFor(Time now, const Pending& read);
   void Pace(Time now, Pending& read);
   void AskForRound(Time now);

@@ -39,6 +39,7 @@ class ReadsTest : public testing::Test {
     request.method = api::Method::kRange;
     request.consistency.mode = mode;
     request.own = own;
+    request.last_write = last_write;
     request.pacing = pacing;
     Client& client = clients.emplace_back();
     const Revision revision = op.revision;
@@ -89,6 +90,7 @@ class ReadsTest : public testing::Test {
   mvcc::testing::Harness h{std::make_unique<mvcc::testing::MemoryPlace>()};
   NoCore core;
   OwnRevision own;
+  Revision last_write = 0;
   ReadPacing pacing;
   Reads::Options options;
   std::deque<Client> clients;
@@ -164,6 +166,7 @@ TEST_F(ReadsTest, AWeakReadDoesNotGiveUpOnItsConnectionsWrite) {
   options.wake = [] {};
   Make();
   own = {302, clock.now};
+  last_write = 302;
   const Client& client = Ask(Get("k7"));
   Turn();
   clock.now += kSecond;
@@ -172,15 +175,18 @@ TEST_F(ReadsTest, AWeakReadDoesNotGiveUpOnItsConnectionsWrite) {
   EXPECT_EQ(client.answers, 0);
 }
 
-TEST_F(ReadsTest, AWeakReadIsServedOnceARoundShowsThatNoNodeHasTheWrite) {
+TEST_F(ReadsTest, AWeakReadWaitsOnlyOnceForARevisionThatDoesNotCome) {
   options.wake = [] {};
   Make();
   own = {302, clock.now};
-  const Client& client = Ask(Get("k7"));
+  const Client& first = Ask(Get("k7"));
   Turn();
-  reads->ServeAsked(clock.now, 0);
+  clock.now += 100 * kMillisecond;
   Turn();
-  EXPECT_NE(client.body.find("k7"), std::string::npos);
+  const Client& second = Ask(Get("k7"));
+  Turn();
+  EXPECT_NE(first.body.find("k7"), std::string::npos);
+  EXPECT_EQ(second.body, first.body);
 }
 
 TEST_F(ReadsTest, ALargeValueIsNotCopiedForAClientWithoutRoom) {

@@ -178,8 +178,11 @@ def a_node_that_cannot_catch_up_answers_all_but_the_writer():
         network.block("v1", "l1")
         check(lambda: client.put(b"k"), lambda _: revision(client.call("Range", **GET)))
         client.put(b"k")
+        reader = Client(readers_channel)
+        reader.call("DeleteRange", key=b"missing")
+        reader.call("Txn", compare=[{"key": b"k", "target": "VERSION"}], success=[{"request_put": {"key": b"k"}}])
         cluster.kill("v1")
-        expect(Client(readers_channel).call("Range", **GET).get("kvs"), None)
+        expect(reader.call("Range", **GET).get("kvs"), None)
         expect(outcome_of_a_short_read(client), grpc.StatusCode.DEADLINE_EXCEEDED)
 
 

@@ -13,7 +13,7 @@ void CheckConnections(const Evidence& evidence, Findings& findings) {
   for (const auto& op : evidence.history.ops) {
     if (op->outcome != Outcome::kOk) continue;
     const bool reads = !op->mutation && (op->kind == OpKind::kRange || op->kind == OpKind::kTxn);
-    if (!reads && op->kind != OpKind::kPut && op->kind != OpKind::kTxn) continue;
+    if (!reads && op->kind != OpKind::kPut) continue;
     loadgen::Record& call = (op->role == NodeRole::kProxy ? at_proxies : at_stores).emplace_back();
     call.kind = reads ? loadgen::RecordKind::kGet : loadgen::RecordKind::kPut;
     call.client = static_cast<std::uint64_t>(op->client);
