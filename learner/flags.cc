@@ -34,10 +34,6 @@ void AddArchiveFlags(process::CommandLine& line, archive::TargetFlags& target,
   target.ForEachS3Flag([&line](const std::string& name, std::string& value, const char* help) {
     line.Text("--" + name, value, help);
   });
-  // A valid endpoint has no password, but it is only validated for an archive in S3.
-  line.Show("--archive-endpoint", [](const std::string& url) {
-    return url.find('@') == std::string::npos ? url : "***" + url.substr(url.rfind('@'));
-  });
   line.Duration("--archive-interval", options.interval, "Time between two uploads of the log");
   line.Duration("--archive-base-interval", options.base_interval,
                 "Longest time between two copies of the whole store");

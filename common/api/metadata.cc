@@ -217,8 +217,7 @@ Status ParseListenerOption(std::string_view key, std::string_view value, Listene
   }
   if (key == "compaction") {
     out.allows_compaction = value == "allow";
-    if (out.allows_compaction || value == "refuse") return OkStatus();
-    return BadValue(key, value, "allow or refuse");
+    return out.allows_compaction ? OkStatus() : BadValue(key, value, "allow");
   }
   if (key != "via") {
     return Invalid("unknown listener option \"" + std::string(key) +

@@ -230,14 +230,14 @@ TEST(ListenerOptions, ANamespaceIsDecodedAndItsKindCoversAllOptions) {
   ListenerDefault inner = parsed("namespace=b/");
   ASSERT_TRUE(EncloseInNamespace("/a/", inner).ok());
   EXPECT_EQ(inner, parsed("namespace=/a/b/"));
-  EXPECT_EQ(inner, parsed("namespace=/a/b/&compaction=refuse"));
+  EXPECT_EQ(inner, parsed("namespace=/a/b/"));
   inner = parsed("compaction=allow");
   ASSERT_TRUE(EncloseInNamespace("/a/", inner).ok());
   EXPECT_TRUE(inner.allows_compaction);
   EXPECT_EQ(inner, parsed("namespace=/a/&compaction=allow"));
   for (const std::string& bad : std::vector<std::string>{
            "namespace=", "namespace=a&namespace=b", "namespace=%", "watch-start=now", "compaction",
-           "compaction=true", "namespace=" + std::string(kNamespaceBytesMax + 1, 'n')}) {
+           "compaction=refuse", "namespace=" + std::string(kNamespaceBytesMax + 1, 'n')}) {
     EXPECT_EQ(ParseListenerDefault(bad, inner).code(), StatusCode::kInvalidArgument) << bad;
   }
 }

@@ -92,8 +92,8 @@ TEST_F(GrpcProxyFlags, OnlyListenersWithANamespaceGetTheCompactionOption) {
               AllOf(HasSubstr(" --listen-addr=:1\n"), Not(HasSubstr("compaction"))));
   EXPECT_THAT(
       Parse({"--endpoints=a", "--namespace=a/",
-             "--listen-client-urls=http://a:1?watch-start=local,http://a:2?compaction=refuse"}),
-      HasSubstr("'http://a:1?watch-start=local&compaction=allow,http://a:2?compaction=refuse'"));
+             "--listen-client-urls=http://a:1?watch-start=local,http://a:2?compaction=allow"}),
+      HasSubstr("'http://a:1?watch-start=local&compaction=allow,http://a:2?compaction=allow'"));
   ASSERT_EQ(
       Parse({kUpstream, "--namespace=a/", "--listen-client-urls=http://a:1?compaction=allow"}), "");
   const ListenerDefault& listener = options.flags.listen_client_urls.at(0).default_consistency;

@@ -81,7 +81,9 @@ class HistoryCommand final : public Command {
     if (StampsResponse none; filter_.stamps) {
       if (Outcome failed = AskServerForStamps(reader, filter_)({}, none)) return failed;
       if (none.authors_hidden()) {
-        fmt::print(stderr, "Authors are not shown: that needs the root role.\n");
+        fmt::print(stderr,
+                   "Authors are not shown: that needs the root role, or a listener without a "
+                   "namespace if authentication is off.\n");
       }
     }
     if (start_ == 0 && since_.empty() && !follow_) return ListNewest(reader, context.options);

@@ -64,7 +64,9 @@ Outcome AskForStamps(HistoryReader& reader, const SummaryFilter& filter,
   auto result = reader.client().Stamps(request);
   if (!result.ok()) return ExplainMissingStamps(result.status, reader.Report(result));
   reply = std::move(result.reply);
-  if (reply.authors_hidden() && !filter.user.empty()) return Error("--by needs the root role");
+  if (reply.authors_hidden() && !filter.user.empty())
+    return Error(
+        "--by needs the root role, or a listener without a namespace if authentication is off");
   if (reply.stamps_size() == request.changes_size()) return {};
   return Error("the server did not answer with a stamp for each revision");
 }

@@ -18,7 +18,8 @@ enum class EmptyIsError : std::uint8_t {
 struct AccessFlag {
   std::string_view name;
   EmptyIsError empty = EmptyIsError::kNowhere;
-  std::string_view open = {};  // a value that restricts nothing
+  std::string_view open = {};    // a value that restricts nothing
+  std::string_view beside = {};  // if set, an empty value is an error only beside this flag
 };
 
 // It includes flags that only some of the servers have.

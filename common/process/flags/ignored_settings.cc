@@ -100,7 +100,7 @@ void IgnoredSettings::MayBeEmpty(const Setting& setting) {
       (flag->empty == EmptyIsError::kInArguments && argument)) {
     objections_.push_back(
         {setting.origin + " is empty, so it would restrict nothing; give it a value, or remove it",
-         setting.flag});
+         setting.flag, std::nullopt, flag->beside});
   }
 }
 
@@ -159,6 +159,7 @@ void IgnoredSettings::NotRead(const Setting& setting, std::string_view why) {
 
 Status IgnoredSettings::Check(const std::vector<Setting>& effective) const {
   for (const Objection& objection : objections_) {
+    if (!objection.beside.empty() && LastValueOf(effective, objection.beside).empty()) continue;
     const std::string value = LastValueOf(effective, objection.flag);
     if (!RestrictsAccess(objection.flag, value) ||
         (objection.value && !SameFlagValue(*objection.value, value))) {

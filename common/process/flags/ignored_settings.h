@@ -40,6 +40,7 @@ class IgnoredSettings {
     std::string message;
     std::string flag = {};
     std::optional<std::string> value = {};
+    std::string_view beside = {};  // as in AccessFlag
   };
 
   std::string_view MeantFlag(const Setting& setting) const;

@@ -5,6 +5,7 @@
 
 #include <algorithm>
 #include <string_view>
+#include <utility>
 
 #include "common/process/flags/flag_values.h"
 #include "common/tls/cipher_suites.h"
@@ -222,6 +223,9 @@ Status TlsFlags::OpenPeer(const std::vector<api::Url>& peers, std::vector<std::s
                     encrypted->ToString(), plain->ToString()));
   }
   if (peer_is_made && peer.cert_file.empty()) {
+    if (std::exchange(peer.clients_need_certificate, false)) {
+      WarnUnused("--peer-client-cert-auth", "--peer-auto-tls accepts every peer", warnings);
+    }
     COPPICE_RETURN_IF_ERROR(RefuseAccessFlags(
         peer, /*peer=*/true,
         "--peer-auto-tls accepts every peer; use --peer-cert-file and --peer-key-file"));

@@ -99,7 +99,6 @@ REFUSED = {
         (Config(f"{CERT} --trusted-ca-file=", tls="client"), "--trusted-ca-file is empty"),
         (Config(f"--zone --trusted-ca-file={CA}"), "read as the value of --zone"),
         (Config("--host-whitelist=,"), "--host-whitelist is empty"),
-        (Config("--cors=\r"), "--cors is empty"),
         (Config(env={"COPPICE_PEER_SECRET_FILE": ""}), "COPPICE_PEER_SECRET_FILE is empty"),
         (Config("--listen-client-urls=URL?namespace="), "namespace is empty")],
     "settings beside a file": [
@@ -146,6 +145,8 @@ ACCEPTED = [
     Config("--listen-client-urls=URL?namespace=/a/ --listen-client-http-urls=unix://http?namespace=/a/"),
     Config("--namespace=/a/ --listen-client-http-urls=URL", {"COPPICE_NAMESPACE": "production"}, roles=PROXY),
     Config("--cors=http://b", {"COPPICE_CORS": "http://a"}),
+    Config("--cors= --cert-file= --trusted-ca-file= --peer-trusted-ca-file="),
+    Config("--peer-auto-tls --peer-client-cert-auth", tls="peer"),
     Config("--cors=http://a,http://b --host-whitelist=* --client-cert-auth=false --name=other",
            file="cors: [http://a, http://b]"),
     Config(file=f"x-tls: &tls {{{PAIR}, trusted-ca-file: {CA}}}\npeer-transport-security: {{<<: *tls}}", tls="peer"),
