@@ -194,7 +194,7 @@ TEST_F(AccessControlTest, ABackupIsRefusedIfItsCallerLostRootWhileItWasMade) {
   Change(auth::RootAndAlice());
   Change({auth::GrantRole("alice", "root")});
   Make();
-  const Client& client = Ask(api::Method::kSnapshot, "", kAlice);
+  const Client& client = Ask(api::Method::kSnapshot, "", kAlice, ReadMode::kSerializable);
   Change({auth::RevokeRole("alice", "root")});
   ASSERT_TRUE(host.Work());
   EXPECT_EQ(client.status, api::ToStatus(api::EtcdError::kPermissionDenied));

@@ -42,18 +42,6 @@ Status OtherCluster(std::uint64_t session, std::uint64_t own,
                     "coppice-min-revision names another cluster's id: " + advice);
 }
 
-[[gnu::noinline]] Status StatusOf(replica::ReadVerdict verdict, const replica::ReadNode& read,
-                                  std::uint64_t cluster_id, const mvcc::ReadView& view) {
-  switch (verdict) {
-    case replica::ReadVerdict::kOtherCluster:
-      return OtherCluster(read.consistency.session_cluster, cluster_id, view.attachment);
-    case replica::ReadVerdict::kFutureRevision:
-      return api::ToStatus(api::EtcdError::kFutureRev);
-    default:
-      return api::ToStatus(api::EtcdError::kTimeout);
-  }
-}
-
 // Members and alarms are the cluster's own, whatever the state of the attached etcd's keys.
 mvcc::Error Unreadable(api::Method method, const mvcc::ReadView& view) {
   if (mvcc::IsReadable(view.attachment) || method == api::Method::kMemberList ||
@@ -62,6 +50,19 @@ mvcc::Error Unreadable(api::Method method, const mvcc::ReadView& view) {
   }
   const bool loading = view.attachment->mode == mvcc::AttachMode::kLoading;
   return loading ? mvcc::Error::kLoading : mvcc::Error::kDiverged;
+}
+
+[[gnu::noinline]] Status StatusOf(replica::ReadVerdict verdict, const replica::ReadNode& read,
+                                  std::uint64_t cluster_id, const mvcc::ReadView& view) {
+  switch (verdict) {
+    case replica::ReadVerdict::kOtherCluster:
+      return OtherCluster(read.consistency.session_cluster, cluster_id, view.attachment);
+    case replica::ReadVerdict::kFutureRevision:
+      if (mvcc::IsReadable(view.attachment)) return api::ToStatus(api::EtcdError::kFutureRev);
+      return api::ToStatus(Unreadable(api::Method::kRange, view));
+    default:
+      return api::ToStatus(api::EtcdError::kTimeout);
+  }
 }
 
 std::unique_ptr<process::Host::Worker> WorkerOf(const Reads::Options& options, io::Loop& loop,

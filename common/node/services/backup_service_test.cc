@@ -24,6 +24,7 @@ class BackupServiceTest : public testing::Test {
   void Ask(Client& client) {
     api::Request request;
     request.method = api::Method::kSnapshot;
+    request.consistency.mode = ReadMode::kSerializable;
     methods.Handle(request, std::make_unique<TestReplier>(client));
     Pass(0);
     while (host.Work()) Pass(0);
