@@ -87,10 +87,11 @@ struct Routing : testing::Test {
 
   PlainText text;
   ServerOptions options;
-  RouteInput input = {"POST", "/v3/Unary", "db.test", "https://ui.test"};
+  RouteInput input = {"POST", "/v3/Unary", "db.test", "http://localhost"};
 };
 
 TEST_F(Routing, OnlyListedOriginsAndClientsWithoutOneAreServed) {
+  input.origin = "https://ui.test";
   EXPECT_EQ(Route().response.status, 403);
   ASSERT_TRUE(options.http_access->SetOrigins("*").ok());
   EXPECT_THAT(Route().headers, Contains(Pair("Access-Control-Allow-Origin", "*")));
