@@ -308,10 +308,11 @@ bool ProxyNode::RepeatIfOlder(GroupId id, BackendId backend, std::string_view re
            (seen.revision > header.revision && gate_.MayReach(seen));
   };
   coalescer_.TakeAhead(id, ahead, [&](api::Request& again, std::unique_ptr<api::Replier> to) {
-    again.own = std::exchange(again.seen, {});
     if (again.last_write > header.revision) {
       again.consistency.min_revision = again.last_write;
       again.own = {};
+    } else {
+      again.own = std::exchange(again.seen, {});
     }
     Enqueue(again, std::move(to), /*read=*/true, /*retry_safe=*/true);
     Count(counters_.reread);
