@@ -79,6 +79,14 @@ TEST(VoterClocks, MeasuresTheRoundTripThatAProxyHides) {
   EXPECT_EQ(MedianOf(own, 4 * kSecond, kTrueWall + kYear)->wall, kTrueWall + 4 * kSecond);
 }
 
+TEST(VoterClocks, AFirstEchoThatWasHeldUpDoesNotAdvanceAClock) {
+  VoterClocks own;
+  VoterClocks peer;
+  peer.Received(3 * kSecond, NodeId(1), own.Encode(kSecond, kTrueWall, NodeId(2)), 0);
+  own.Received(3 * kSecond, NodeId(2), peer.Encode(3 * kSecond, kTrueWall, NodeId(1)), 0);
+  EXPECT_EQ(MedianOf(own, 3 * kSecond, kTrueWall + kYear)->wall, kTrueWall);
+}
+
 TEST(VoterClocks, TakesTheShorterFrameOfThePreviousRelease) {
   VoterClocks clocks;
   clocks.Received(kSecond, NodeId(2), clocks.Encode(1, kTrueWall, NodeId(1)).substr(0, 8), 100);

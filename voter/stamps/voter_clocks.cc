@@ -14,6 +14,8 @@ namespace {
 constexpr Micros kOwnClockTolerance = 25 * kMillisecond;
 constexpr Micros kClocksDisagree = kSecond;
 constexpr std::size_t kRoundTripsKept = 8;
+// The first echoes may be of one frame that a partition held up, even from before a restart.
+constexpr std::size_t kRoundTripsNeeded = 3;
 
 Micros PlausibleWall(Micros wall) {
   return std::clamp<Micros>(wall, 1, mvcc::kStampTimeMax);
@@ -47,8 +49,9 @@ void VoterClocks::Received(Time now, NodeId peer, std::string_view payload, Micr
     if (path.round_trips.size() > kRoundTripsKept) path.round_trips.pop_front();
   }
   // A delay that counted as distance would make the clock look fast, so the shortest is used.
-  const Micros round_trip =
-      path.round_trips.empty() ? tcp_round_trip : std::ranges::min(path.round_trips);
+  const Micros round_trip = path.round_trips.size() < kRoundTripsNeeded
+                                ? tcp_round_trip
+                                : std::ranges::min(path.round_trips);
   Heard(now - round_trip / 2, peer, wall);
 }
 
