@@ -132,7 +132,7 @@ struct Request {
   // The OwnRevisions of a weak read's connection when the read arrived. They are not forwarded.
   OwnRevision own{};        // the read waits for it
   OwnRevision seen{};       // a proxy repeats the read if the answer is older
-  Revision last_write = 0;  // likewise, but as a linearizable read
+  Revision last_write = 0;  // the read never gives up on it
 
   const io::Origin& client() const { return origin.port != 0 ? origin : first_origin; }
   std::size_t viewed_bytes() const {

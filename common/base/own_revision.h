@@ -5,8 +5,8 @@
 
 namespace coppice {
 
-// OwnRevision is a revision that a client connection has seen. A proxy lets its bounded and
-// serializable reads wait a short time for that revision (ADR 0055).
+// OwnRevision is a revision that a client connection has seen. Its bounded and serializable reads
+// wait a short time for that revision (ADR 0055).
 struct OwnRevision {
   // Beyond a round trip to the leader. Timers may add 10 ms.
   static constexpr Micros kWait = 90 * kMillisecond;
@@ -24,7 +24,7 @@ struct OwnRevisions {
   // Of its reads. A proxy's backend seldom lacks it, so the answer is checked instead. Voters and
   // learners ignore it: they read from one store, whose revision only grows.
   OwnRevision read;
-  // Of its writes alone. A read never gives up on it.
+  // Of its last write that changed a key. A read never gives up on it.
   Revision last_write = 0;
 };
 
