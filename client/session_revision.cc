@@ -126,7 +126,7 @@ Status CheckBound(const CallOptions& options) {
     return OkStatus();
   }
   return MakeStatus(StatusCode::kInvalidArgument,
-                    "a bounded read needs a maximum staleness, such as 250 ms");
+                    "a bounded read needs a maximum staleness, such as 250ms");
 }
 
 bool SendsSessionToken(const CallOptions& options) {

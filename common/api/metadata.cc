@@ -217,7 +217,9 @@ Status ParseListenerOption(std::string_view key, std::string_view value, Listene
   }
   if (key == "compaction") {
     out.allows_compaction = value == "allow";
-    return out.allows_compaction ? OkStatus() : BadValue(key, value, "allow");
+    return out.allows_compaction
+               ? OkStatus()
+               : BadValue(key, value, "valid; write compaction=allow, or leave the option out");
   }
   if (key != "via") {
     return Invalid("unknown listener option \"" + std::string(key) +
