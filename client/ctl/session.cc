@@ -118,7 +118,8 @@ Outcome Session::Report(const client::CallResult& result) const {
     ShowServed(client_, result);
     return {};
   }
-  if (!result.reached) return Unreachable();
+  // The client refuses some calls before it connects.
+  if (!result.reached && !absl::IsInvalidArgument(result.status)) return Unreachable();
   if (!result.login_failed) return Failure{kExitError, Explain(result.status)};
   // etcdctl logs in while it connects, hence the exit status.
   Failure failure{kExitBadConnection, Explain(result.status)};
