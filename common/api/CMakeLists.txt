@@ -41,6 +41,7 @@ coppice_library(api
     load/subject.cc
     load/throttle.cc
     namespace/confinement.cc
+    namespace/lease_scope.cc
     namespace/stripped_parts.cc
     namespace/tenant_gate.cc
     wire/encode.cc

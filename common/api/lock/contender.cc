@@ -7,6 +7,7 @@
 #include "common/api/errors.h"
 #include "common/api/lock/withdrawal.h"
 #include "common/api/methods.h"
+#include "common/api/namespace/lease_scope.h"
 #include "common/api/own_writes.h"
 
 namespace coppice::api {
@@ -59,6 +60,7 @@ void Contender::OnTurn(Time now) {
 void Contender::Ask() {
   asking_ = true;
   StepRequest step = bid_.request();
+  AddLeaseScope(step.method, arena_.NamespaceOf(*call_), step.bytes);
   Request asked;
   asked.method = step.method;
   identity_.SetCaller(asked);

@@ -12,6 +12,7 @@
 #include "common/api/lock/releaser.h"
 #include "common/api/lock/steps.h"
 #include "common/api/methods.h"
+#include "common/api/namespace/lease_scope.h"
 #include "common/api/own_request.h"
 #include "common/api/own_writes.h"
 #include "common/api/wire/parse.h"
@@ -131,6 +132,7 @@ constexpr Translation kProclaim = {
       put.set_value(proclaim.value());
       put.set_lease(proclaim.leader().lease());
       request = txn.SerializeAsString();
+      AddLeaseScope(Method::kTxn, prefix, request);
       return OkStatus();
     },
     [](std::string_view response, std::size_t /*prefix_bytes*/, std::string& out) {

@@ -6,6 +6,7 @@
 #include <utility>
 
 #include "common/api/errors.h"
+#include "common/api/namespace/lease_scope.h"
 #include "common/api/namespace/rewrite.h"
 #include "common/api/namespace/stripped_parts.h"
 #include "common/api/wire/parse.h"
@@ -197,13 +198,15 @@ Status ConfineRequest(const Limits& limits, Request& request, std::string& memor
     return CheckPermissions(prefix, request);
   }
   const std::size_t bytes_max = limits.request_bytes_max + (info.writes ? 0 : rpc::kMessageSlack);
-  memory.reserve(request.bytes.size() + 2 * prefix.size());
+  constexpr std::size_t kScopeHeadBytes = 4;
+  memory.reserve(request.bytes.size() + 2 * prefix.size() + kScopeHeadBytes);
   const Rewritten result = AddNamespace(prefix, *layout, request.bytes, bytes_max, memory);
   if (result == Rewritten::kTooLarge) return ToStatus(EtcdError::kRequestTooLarge);
   if (result == Rewritten::kMalformed) {
     const char* const package = request.method == Method::kStamps ? "coppice" : "etcdserverpb";
     return Malformed(fmt::format("{}.{}Request", package, info.name));
   }
+  AddLeaseScope(request.method, prefix, memory);
   request.bytes = memory;
   return OkStatus();
 }

@@ -26,11 +26,7 @@ bool TenantNeedsRoot(const Request& request) {
 }
 
 Status TenantRefusal(Method method) {
-  if (method == Method::kLeaseRevoke) {
-    return MakeStatus(StatusCode::kPermissionDenied,
-                      "coppice: this listener has a namespace, and the lease has a key outside it; "
-                      "revoke it at a listener without one");
-  }
+  if (method == Method::kLeaseRevoke) return LeaseOutsideRefusal(method);
   return MakeStatus(
       StatusCode::kPermissionDenied,
       fmt::format("coppice: {} concerns the whole cluster, but this listener has a namespace; use "
@@ -90,6 +86,19 @@ void ReplyWithoutAuthors(std::string_view stamps, const Served& served, Replier&
   replier.Ok({&piece, 1}, served);
 }
 
+// ScopedReplier adds the namespace to a request, and holds its new bytes until the reply.
+class ScopedReplier final : public ForwardingReplier {
+ public:
+  ScopedReplier(Request& request, std::unique_ptr<Replier> replier)
+      : ForwardingReplier(std::move(replier)), bytes_(request.bytes) {
+    AddLeaseScope(request.method, request.listener_default->key_namespace, bytes_);
+    request.bytes = bytes_;
+  }
+
+ private:
+  std::string bytes_;
+};
+
 }  // namespace
 
 // Inquiry holds a client's replier while the node has the gate's question, and then deletes itself.
@@ -125,8 +134,13 @@ void TenantGate::Serve(const Request& request, std::unique_ptr<Replier> replier)
     return node_.Serve(request, std::move(replier));
   }
   switch (request.method) {
-    case Method::kLeaseRevoke:
-      return Revoke(request, std::move(replier));
+    case Method::kLeaseKeepAlive:
+    case Method::kLeaseRevoke: {
+      Request scoped = request;
+      replier = std::make_unique<ScopedReplier>(scoped, std::move(replier));
+      if (request.method == Method::kLeaseRevoke) return Revoke(scoped, std::move(replier));
+      return node_.Serve(scoped, std::move(replier));
+    }
     case Method::kLeaseLeases:
       return ListLeases(request, std::move(replier));
     case Method::kStamps:
@@ -140,7 +154,8 @@ void TenantGate::Serve(const Request& request, std::unique_ptr<Replier> replier)
   }
 }
 
-// The leader answers, so this node's lag does not matter. The question is the cluster's own,
+// A revocation deletes keys, so it does not rely on the leader's own check alone: an older leader
+// has none, and an attached one has only a copy of the keys. The question is the cluster's own,
 // because a user may revoke a lease whose keys it cannot read.
 void TenantGate::Revoke(const Request& request, std::unique_ptr<Replier> replier) {
   if (IsLoggedInWith(Clearance::kRoot, request)) return node_.Serve(request, std::move(replier));

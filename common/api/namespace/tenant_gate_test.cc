@@ -162,6 +162,33 @@ TEST_F(TenantGateTest, AListFromANodeThatIgnoredTheNamespaceIsWithheld) {
   EXPECT_EQ(served.response, header + leases);
 }
 
+TEST(LeaseScope, IsAddedOnlyToRequestsThatUseALease) {
+  const auto scope = [](Method method, std::string bytes) {
+    AddLeaseScope(method, "a/", bytes);
+    return std::string(LeaseScopeOf(bytes));
+  };
+  etcdserverpb::TxnRequest txn;
+  txn.add_compare()->set_lease(7);
+  txn.add_success()->mutable_request_range()->set_limit(7);  // the number of a put's lease
+  auto& put = *txn.add_failure()->mutable_request_txn()->add_success()->mutable_request_put();
+  for (const std::int64_t lease : {0, 7, -1}) {
+    put.set_lease(lease);
+    EXPECT_EQ(scope(Method::kPut, put.SerializeAsString()), lease == 0 ? "" : "a/");
+    EXPECT_EQ(scope(Method::kTxn, txn.SerializeAsString()), lease == 0 ? "" : "a/");
+  }
+}
+
+TEST_F(TenantGateTest, AClientCannotReplaceOrHideItsLeaseScope) {
+  std::string forged = "\x08\x07";
+  PutBytesField(forged, kLeaseScopeField, "b/");
+  Send(Method::kLeaseKeepAlive, {}, forged);
+  EXPECT_EQ(LeaseScopeOf(last_.bytes), "a/");
+  const std::string truncated = "\x08\x07\x12\x05";  // it lacks as many bytes as the scope has
+  Send(Method::kLeaseKeepAlive, {}, truncated);
+  EXPECT_EQ(last_.bytes, truncated);
+  EXPECT_THAT(methods_, ElementsAre(Method::kLeaseKeepAlive, Method::kLeaseKeepAlive));
+}
+
 TEST(LeaseScope, FindsAKeyOnEitherSideOfTheNamespace) {
   const auto outside = [](std::string_view prefix, const std::set<std::string_view>& all) {
     const auth::LeaseKeys keys = [&](std::int64_t, std::string_view from, std::string_view& key) {

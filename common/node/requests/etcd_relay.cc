@@ -8,6 +8,7 @@
 
 #include "common/api/errors.h"
 #include "common/api/methods.h"
+#include "common/api/namespace/lease_scope.h"
 #include "common/api/relayed.h"
 #include "common/api/wire/parse.h"
 #include "common/base/coding.h"
@@ -34,6 +35,10 @@ const char* InsteadWhileAttached(api::Method method) {
 
 template <typename Message>
 StatusOr<std::string> EncodeAnew(std::string_view bytes) {
+  // etcd would write a tenant's namespace, which is the last field, to its log.
+  std::string scope;
+  PutBytesField(scope, api::kLeaseScopeField, api::LeaseScopeOf(bytes));
+  if (bytes.ends_with(scope)) bytes.remove_suffix(scope.size());
   Message message;
   COPPICE_RETURN_IF_ERROR(api::ParseMessage(bytes, message));
   return message.SerializeAsString();

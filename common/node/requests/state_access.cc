@@ -4,9 +4,13 @@
 #include <iterator>
 #include <utility>
 
+#include "absl/container/inlined_vector.h"
 #include "common/api/errors.h"
+#include "common/api/namespace/lease_scope.h"
+#include "common/api/namespace/rewrite.h"
 #include "common/api/relayed.h"
 #include "common/api/stamp_author.h"
+#include "common/auth/change.h"
 #include "common/base/crc32c.h"
 #include "common/base/entry.h"
 #include "common/base/mutant.h"
@@ -82,6 +86,29 @@ bool AwaitsRecovery(api::Method method, const Facts& facts) {
          (method != api::Method::kSnapshot && method != api::Method::kClusterStatus);
 }
 
+using UsedLeases = absl::InlinedVector<std::int64_t, 2>;
+
+// Adds the leases that a Command or an Op attaches a key to, in any branch, or revokes.
+template <typename Operation>
+void AddUsedLeases(const Operation& operation, UsedLeases& leases) {
+  const mvcc::TxnOp* txn = nullptr;
+  if (const auto* const put = std::get_if<mvcc::PutOp>(&operation)) {
+    if (put->lease != 0 && (leases.empty() || leases.back() != put->lease)) {
+      leases.push_back(put->lease);
+    }
+  } else if constexpr (std::is_same_v<Operation, mvcc::Command>) {
+    txn = std::get_if<mvcc::TxnOp>(&operation);
+    if (const auto* revoke = std::get_if<mvcc::LeaseRevokeOp>(&operation)) {
+      leases.push_back(revoke->id);
+    }
+  } else if (const auto* nested = std::get_if<std::unique_ptr<mvcc::TxnOp>>(&operation)) {
+    txn = nested->get();
+  }
+  if (txn == nullptr) return;
+  for (const mvcc::Op& op : txn->success) AddUsedLeases(op, leases);
+  for (const mvcc::Op& op : txn->failure) AddUsedLeases(op, leases);
+}
+
 }  // namespace
 
 StateAccess::StateAccess(io::Loop& loop, const Options& options, mvcc::Store& store, CorePort& core,
@@ -128,6 +155,9 @@ void StateAccess::Write(const api::Request& request, const mvcc::Command& comman
   const mvcc::Error refusal =
       AccessOf(newest, request).CheckCommand(command, mvcc::LeaseKeysOf(newest));
   if (refusal != mvcc::Error::kNone) return RefuseOrConfirm(refusal, request, std::move(replier));
+  UsedLeases leases;
+  AddUsedLeases(command, leases);
+  if (!leases.empty() && !PermitLeases(leases, request, replier)) return;
   // Applying it would refuse it too, but the log has no room for what is refused.
   if (HasNoSpace(*facts_) && mvcc::NeedsSpace(command) && !facts_->attached) {
     return replier->FailNotProposed(api::ToStatus(api::EtcdError::kNoSpace));
@@ -219,6 +249,38 @@ bool StateAccess::Permit(api::Clearance clearance, const api::Request& request,
     ConfirmRules(request, std::move(replier));
   } else {
     return true;
+  }
+  return false;
+}
+
+bool StateAccess::PermitLeases(std::span<const std::int64_t> leases, const api::Request& request,
+                               std::unique_ptr<api::Replier>& replier) {
+  const std::string_view scope = api::LeaseScopeOf(request.bytes);
+  if (scope.empty()) return true;
+  const mvcc::ReadView& newest = view();
+  const bool authenticates = auth::IsEnabled(newest.rules.get());
+  const mvcc::Error error =
+      authenticates ? AccessOf(newest, request).CheckRoot() : mvcc::Error::kPermissionDenied;
+  if (error == mvcc::Error::kNone) return true;
+  const mvcc::KeyRange inside = api::KeysOfNamespace(scope);
+  const auth::LeaseKeys keys = mvcc::LeaseKeysOf(newest);
+  const auto foreign = [&](std::int64_t id) {
+    return api::FindKeyOutside(inside, id, keys).has_value();
+  };
+  if (newest.term < facts_->term) {
+    // Nothing checks this at apply, and a new leader may not have applied every key yet.
+    Park(request, std::move(replier));
+  } else if (std::ranges::none_of(leases, foreign)) {
+    return true;
+  } else if (!request.rules_confirmed && ShouldConfirm(error, *facts_)) {
+    ConfirmRules(request, std::move(replier));  // the key may be gone by now
+  } else if (authenticates) {
+    Refuse(error, request, *replier);
+  } else {
+    const Status refusal = api::LeaseOutsideRefusal(request.method);
+    authenticator_.Audit(api::ActivityOf(request), "a client of namespace " + auth::Quoted(scope),
+                         refusal);
+    replier->Fail(refusal);
   }
   return false;
 }

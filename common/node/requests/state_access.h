@@ -3,6 +3,7 @@
 #include <cstdint>
 #include <deque>
 #include <memory>
+#include <span>
 #include <string>
 #include <vector>
 
@@ -71,6 +72,10 @@ class StateAccess final : private io::TurnTask {
   // request or to serve it anew once the rules are known to be current.
   bool Permit(api::Clearance clearance, const api::Request& request,
               std::unique_ptr<api::Replier>& replier);
+  // As Permit, for the leases that a request uses at the leader. If it is a tenant's, they must
+  // have no key outside its namespace (api::AddLeaseScope). Takes at most two seeks for each.
+  bool PermitLeases(std::span<const std::int64_t> leases, const api::Request& request,
+                    std::unique_ptr<api::Replier>& replier);
   // Returns what the caller may do under the rules of `view`. See api::Authenticator::AccessOf.
   const auth::Access& AccessOf(const mvcc::ReadView& view, const api::Request& request) {
     return authenticator_.AccessOf(view.rules.get(), request.principal);

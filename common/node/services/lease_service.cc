@@ -94,10 +94,6 @@ bool IsRootLogin(const auth::Access& access) {
   return access.user() != nullptr && access.unrestricted();
 }
 
-std::string_view ScopeOf(const api::Request& request) {
-  return BytesFieldOf(request.bytes, api::kLeaseScopeField);
-}
-
 }  // namespace
 
 LeaseService::LeaseService(io::Loop& loop, const Options& options, StateAccess& state,
@@ -191,6 +187,10 @@ void LeaseService::AskEtcd(Pending pending) {
 void LeaseService::AskLessor(Pending pending) {
   const api::Request request = pending.request;
   if (!state_.facts()->is_leader) return state_.Forward(request, std::move(pending.replier));
+  if (request.method == api::Method::kLeaseKeepAlive &&
+      !state_.PermitLeases({&pending.id, 1}, request, pending.replier)) {
+    return;
+  }
   if (state_.facts()->attached) return AskEtcd(std::move(pending));
   Question ask = [this, request, id = pending.id, keys = pending.keys](
                      const mvcc::ReadView& view, std::unique_ptr<api::Replier> replier,
@@ -243,7 +243,8 @@ void LeaseService::ReplyTimeToLive(Pending pending, const Lessor::Answer& answer
   PutIntField(end, 4, static_cast<std::uint64_t>(lives ? answer.ttl : 0));
   // A tenant's revocation waits for this answer, which must not queue behind long reads.
   const bool own = pending.request.principal.by == io::AuthenticatedBy::kCluster;
-  const std::string_view scope = own ? ScopeOf(pending.request) : std::string_view();
+  const std::string_view scope =
+      own ? api::LeaseScopeOf(pending.request.bytes) : std::string_view();
   if (!scope.empty()) {
     const auto outside = api::FindKeyOutside(api::KeysOfNamespace(scope), pending.id,
                                              mvcc::LeaseKeysOf(state_.view()));
@@ -279,7 +280,7 @@ void LeaseService::Leases(const api::Request& request, std::unique_ptr<api::Repl
   Question list = [this, request](const mvcc::ReadView& newest, std::unique_ptr<api::Replier> to,
                                   const api::Served& /*served*/) {
     // The copy of an attached etcd knows every lease that has a key.
-    const std::string scope(ScopeOf(request));
+    const std::string scope(api::LeaseScopeOf(request.bytes));
     const bool limited = !scope.empty() && !IsRootLogin(state_.AccessOf(newest, request));
     if (mvcc::IsAttached(newest.attachment) && !limited) return ListEtcds(request, std::move(to));
     Survey all = [actor = ActorOf(request), scope, limited](
@@ -312,7 +313,7 @@ void LeaseService::ListEtcds(const api::Request& request, std::unique_ptr<api::R
     api::ResponseHeader header;
     const std::size_t header_size = api::ReadResponseHeader(request.method, response, header);
     std::string scoped;
-    PutIntField(scoped, api::kLeaseScopeField, ScopeOf(request).empty() ? 0 : 1);
+    PutIntField(scoped, api::kLeaseScopeField, api::LeaseScopeOf(request.bytes).empty() ? 0 : 1);
     const std::string_view pieces[] = {response.substr(0, header_size), scoped,
                                        response.substr(header_size)};
     to->Ok(pieces, ServedBy(*state_.facts()));

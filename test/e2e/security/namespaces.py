@@ -56,10 +56,10 @@ def two_namespaces_share_no_key(site):
 def large_responses_are_whole(site):
     wanted = [b"%0120d" % i for i in range(2048)]
     lease = call(site.a, "LeaseGrant", {"TTL": 600})["ID"]
-    put(site.b, SECRET, lease=lease)
     for at in range(0, len(wanted), 128):
         call(site.a, "Txn", {"success": [{"request_put": {"key": b64(key), "value": b64(key * 4), "lease": lease}}
                                          for key in wanted[at:at + 128]]})
+    put(site.plain, b"/b/" + SECRET, lease=lease)
     with stubs.channel(site.a) as channel:
         with concurrent.futures.ThreadPoolExecutor(8) as pool:  # a proxy merges some of these
             for listed in pool.map(lambda _: stubs.ask(channel, "KV", "Range", ALL), range(8)):
@@ -124,7 +124,7 @@ def locks_and_elections_are_inside(site):
     with stubs.channel(site.a) as channel:
         observed = stubs.ask(channel, "Election", "Observe", name)
         first = next(observed).kv
-        refused = call(site.b, "Proclaim", {"leader": leader, "value": b64("other")})
+        refused = call(site.b, "Proclaim", {"leader": dict(leader, lease=leases[1]), "value": b64("other")})
         assert refused == ("UNKNOWN", "election: not leader")
         assert call(site.a, "Proclaim", {"leader": leader, "value": b64("two")}) == {}
         assert [(b64(kv.key), kv.value) for kv in (first, next(observed).kv)] == [

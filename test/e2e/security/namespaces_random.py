@@ -22,6 +22,7 @@ from support import listeners, stubs
 
 STEPS = 400
 LEASES = (0x71, 0x72)
+NEIGHBOURS_LEASE = 0x73
 ALL = {"key": b64("\0"), "range_end": b64("\0")}
 
 
@@ -62,7 +63,8 @@ class Requests:
         """Returns the calls of one step, as (RPC, request)."""
         lease, name = self.rng.choice(LEASES), b"lock" + base64.b64decode(self.key())
         steps = [[("Range", self.range())], [("Put", self.put())], [("Put", self.put())], [("Txn", self.txn())],
-                 [("DeleteRange", self.delete_range())], [("LeaseTimeToLive", {"ID": lease, "keys": True})]]
+                 [("DeleteRange", self.delete_range())],
+                 [("LeaseTimeToLive", {"ID": self.rng.choice([lease, NEIGHBOURS_LEASE]), "keys": True})]]
         if own_calls:
             release = ("Unlock", {"key": b64(name + b"/%x" % lease)})
             steps += [[("RangeStream", dict(self.range(), sort_order="NONE"))],
@@ -128,7 +130,7 @@ def compare(ours, reference, own_calls):
 
 
 def prepare(address, keys, lease=0):
-    for each in LEASES:
+    for each in (*LEASES, NEIGHBOURS_LEASE):
         stubs.call(address, "LeaseGrant", {"ID": each, "TTL": 3600})
     for key in keys:
         assert stubs.call(address, "Put", {"key": b64(key), "lease": lease}) == {}
@@ -160,7 +162,7 @@ def namespace_at(role, namespace):
     options = {role: ["namespace=" + urllib.parse.quote(namespace)]}
     with listeners.cluster_with(options, 1, role == "learner", role == "proxy") as (cluster, addresses):
         voter = cluster.node("v1").client
-        prepare(voter, neighbours(namespace), LEASES[0])
+        prepare(voter, neighbours(namespace), NEIGHBOURS_LEASE)
         yield addresses[role[0] + "1"][0]
         for key in neighbours(namespace):
             assert stubs.call(voter, "Range", {"key": b64(key)})["kvs"][0]["version"] == "1"
@@ -169,7 +171,7 @@ def namespace_at(role, namespace):
 def a_proxy_answers_as_grpc_proxy_does():
     with harness.etcd() as etcd, grpc_proxy(etcd["client"], "/team/") as theirs, \
             namespace_at("proxy", b"/team/") as ours:
-        prepare(etcd["client"], neighbours(b"/team/"), LEASES[0])
+        prepare(etcd["client"], neighbours(b"/team/"), NEIGHBOURS_LEASE)
         compare(ours, theirs, own_calls=False)
 
 

@@ -99,6 +99,48 @@ def only_leases_inside_are_listed_or_revoked(site):
     expect(listed(site.plain), sorted(others))
 
 
+def renew(client, lease):
+    with contextlib.closing(client.stream("LeaseKeepAlive", ID=lease)) as stream:
+        return OK if stream.next() else eventually(stream.status)
+
+
+def uses_of(client, lease):
+    """Returns the status of each call that attaches a key to the lease or renews it."""
+    put = {"request_put": {"key": b"used", "lease": lease}}
+    own = client.lease()
+    leader = client.call("Campaign", name=b"%d" % own, lease=own)["leader"]
+    return {"Put": client.status("Put", key=b"used", lease=lease),
+            "Txn": client.status("Txn", success=[{"request_put": {"key": b"first", "lease": own}}, put]),
+            "nested": client.status("Txn", success=[{"request_txn": {"failure": [put]}}]),
+            "Lock": client.status("Lock", name=b"lock%d" % own, lease=lease),
+            "Campaign": client.status("Campaign", name=b"campaign%d" % own, lease=lease),
+            "Proclaim": client.status("Proclaim", leader=dict(leader, lease=lease)),
+            "keep-alive": renew(client, lease)}
+
+
+def anothers_lease_takes_no_key_and_no_renewal(site):
+    theirs = site.b.lease(b"k")
+    # An attached cluster checks its copy, which has the key after a linearizable read.
+    site.b.get(b"k")
+    for name, status in uses_of(site.a, theirs).items():
+        assert status != OK, name
+        expect_refusal(status, "grant a lease for this namespace alone")
+    assert "keys" not in site.a.call("LeaseTimeToLive", ID=theirs, keys=True)
+    expect(set(uses_of(site.b, theirs).values()), {OK})
+    site.b.call("LeaseRevoke", ID=theirs)
+
+
+def a_lease_is_usable_as_soon_as_its_key_outside_is_gone(site):
+    lease = site.a.lease(b"k")
+    site.plain.put(b"/b/k", lease=lease)
+    site.b.get(b"k")
+    expect_refusal(renew(site.a, lease), "has a key outside")
+    site.a.put(b"k", ignore_lease=True)
+    site.b.put(b"k")
+    site.a.put(b"more", lease=lease)
+    expect(renew(site.a, lease), OK)
+
+
 def leases_with_extreme_ids_are_listed(site):
     revoke_all(site.plain)
     leases = [-2**63, -1, 1, 2**63 - 1]
@@ -109,10 +151,11 @@ def leases_with_extreme_ids_are_listed(site):
 
 
 def one_key_outside_protects_a_large_lease(site):
-    lease = site.b.lease(b"last")
+    lease = site.a.lease()
     for batch in range(4):
         site.a.call("Txn", success=[{"request_put": {"key": b"%01000d" % (batch * 100 + i), "lease": lease}}
                                     for i in range(100)])
+    site.plain.put(b"/b/last", lease=lease)
     expect_refusal(site.a.status("LeaseRevoke", ID=lease), "has a key outside")
     site.b.put(b"last")
     site.a.call("LeaseRevoke", ID=lease)
@@ -192,6 +235,9 @@ def a_user_is_a_tenant_and_root_is_not(site):
         expect(Client(site.a.channel, "wrong").status(rpc, **request), BAD_TOKEN, rpc)
         expect(writer.status(rpc, **request), DENIED, rpc)
     expect(ann.status("LeaseRevoke", ID=theirs), DENIED)
+    expect((ann.status("Put", key=b"x", lease=theirs), renew(ann, theirs)), (DENIED, DENIED))
+    expect(renew(Client(site.a.channel, "wrong"), theirs), BAD_TOKEN)
+    expect((root.status("Put", key=b"x", lease=theirs), renew(root, theirs), renew(ann, own)), (OK, OK, OK))
     expect(site.login("ann", site.b).status("Compact", revision=1), DENIED)
     expect(ann.call("UserGet", name="ann")["roles"], ["ann"])
     writer.call("LeaseRevoke", ID=own)
@@ -210,9 +256,10 @@ def root_keeps_its_rights_at_a_proxy_without_the_jwt_key():
             site = Site(cluster, addresses, "p1")
             enable_authentication(site)
             root, ann = site.login("root"), site.login("ann")
-            other = site.login("root", site.voter).lease(b"/c/k")
+            other = site.login("root", site.voter).lease(b"/b/k")
             expect((listed(root), listed(ann)), ([other], []))
-            for rpc, request in (("UserList", {}), ("LeaseRevoke", {"ID": other})):
+            for rpc, request in (("UserList", {}), ("Put", {"key": b"k", "lease": other}),
+                                 ("LeaseRevoke", {"ID": other})):
                 expect((ann.status(rpc, **request), root.status(rpc, **request)), (DENIED, OK), rpc)
 
 
@@ -222,7 +269,8 @@ def an_attached_cluster_has_tenants():
         with listeners.cluster_with(OPTIONS, 1, 0, 1, flags) as (cluster, addresses):
             for name in addresses:
                 for case in (an_option_allows_compaction, only_leases_inside_are_listed_or_revoked,
-                             one_key_outside_protects_a_large_lease):
+                             one_key_outside_protects_a_large_lease, anothers_lease_takes_no_key_and_no_renewal,
+                             a_lease_is_usable_as_soon_as_its_key_outside_is_gone):
                     case(Site(cluster, addresses, name))
 
 
@@ -235,7 +283,8 @@ def main():
                     results.case(f"{name}: {case.__name__.replace('_', ' ')}", case, Site(cluster, addresses, name))
 
         check(addresses, an_option_allows_compaction, only_leases_inside_are_listed_or_revoked,
-              leases_with_extreme_ids_are_listed, one_key_outside_protects_a_large_lease, authors_are_hidden)
+              leases_with_extreme_ids_are_listed, one_key_outside_protects_a_large_lease, authors_are_hidden,
+              anothers_lease_takes_no_key_and_no_renewal, a_lease_is_usable_as_soon_as_its_key_outside_is_gone)
         check(["l1", "p1"], a_lagging_node_knows_a_new_key_outside, a_canceled_revocation_starts_nothing,
               a_revocation_outlives_its_client)
         check(addresses, administration_is_refused)
