@@ -5,6 +5,7 @@
 #include <charconv>
 
 #include "common/api/metadata.h"
+#include "common/base/printable.h"
 
 namespace coppice::api {
 namespace {
@@ -24,13 +25,15 @@ void AddUnlessRepeated(std::vector<Element>& list, const Element& element, const
 
 // One line, whatever the text, which the problem may quote too.
 Status Invalid(std::string_view flag, std::string_view text, std::string_view problem) {
-  std::string message = std::string(flag) + ": \"" + std::string(text) + "\": ";
+  std::string message = std::string(flag) + ": \"" + WithoutPassword(text) + "\": ";
   message.append(problem);
   for (char& c : message) {
     if (static_cast<unsigned char>(c) < ' ') c = '?';
   }
   return MakeStatus(StatusCode::kInvalidArgument, message);
 }
+
+constexpr std::string_view kNoUserInUrl = "a URL takes no user name or password; remove them";
 
 // Names, IPv4 and IPv6 addresses, zones included.
 bool IsHost(std::string_view host) {
@@ -47,6 +50,7 @@ bool IsHost(std::string_view host) {
 Status ParseAuthority(std::string_view flag, std::string_view text, std::string_view authority,
                       Url& out) {
   constexpr std::string_view kForm = "expected http://host:port";
+  if (authority.find('@') != std::string_view::npos) return Invalid(flag, text, kNoUserInUrl);
   std::string_view host;
   std::string_view rest;
   if (authority.starts_with('[')) {
@@ -151,12 +155,14 @@ StatusOr<Url> ParseUrl(std::string_view flag, std::string_view text) {
 
 StatusOr<std::vector<Url>> ParseUrls(std::string_view flag, std::string_view text) {
   std::vector<Url> urls;
-  COPPICE_RETURN_IF_ERROR(Split(flag, text, [&](std::string_view element) -> Status {
+  const Status status = Split(flag, text, [&](std::string_view element) -> Status {
     COPPICE_ASSIGN_OR_RETURN(Url url, ParseUrl(flag, element));
     AddUnlessRepeated(urls, url, url);
     return OkStatus();
-  }));
-  return urls;
+  });
+  if (status.ok()) return urls;
+  // A comma or slash in a password ends the URL or its host early.
+  return WithoutPassword(text) == text ? status : Invalid(flag, text, kNoUserInUrl);
 }
 
 StatusOr<std::vector<ListenUrl>> ParseListenUrls(std::string_view flag, std::string_view text,

@@ -49,4 +49,10 @@ std::string Printable(std::string_view bytes) {
   return text;
 }
 
+std::string WithoutPassword(std::string_view text) {
+  const std::size_t at = text.rfind('@');
+  if (at == std::string_view::npos || text.find(':') > at) return std::string(text);
+  return std::string("***").append(text.substr(at));
+}
+
 }  // namespace coppice

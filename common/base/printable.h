@@ -10,4 +10,8 @@ namespace coppice {
 // A backslash or a double quote gets a backslash before it.
 std::string Printable(std::string_view bytes);
 
+// Replaces all that may be a URL's user name and password by ***. A mistyped URL cannot be parsed,
+// so that is everything before the last @, if it has a colon.
+std::string WithoutPassword(std::string_view text);
+
 }  // namespace coppice

@@ -155,6 +155,11 @@ Status ResolveCredentials(const TargetFlags& flags, Location& location) {
 }
 
 StatusOr<Location> ResolveS3(std::string_view path, const TargetFlags& flags) {
+  if (path.find('@') != std::string_view::npos) {
+    return BadLocation(
+        "an s3:// URL takes no credentials and no @; give --archive-credentials-file, or set "
+        "AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY");
+  }
   Location location;
   const std::string_view bucket = path.substr(0, path.find('/'));
   if (!IsAlnumOr(bucket, "-._") || bucket.starts_with('.')) {

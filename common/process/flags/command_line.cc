@@ -461,10 +461,7 @@ std::string CommandLine::DescribeSettings() const {
       value = flag.shown_default;
     }
     if (flag.show) value = flag.show(value);
-    // A URL may have a password.
-    if (const std::size_t at = value.rfind('@'); at != std::string::npos && value.find(':') < at) {
-      value.replace(0, at, "***");
-    }
+    value = WithoutPassword(value);
     if (value.empty() && !origins.contains(flag.name)) continue;
     lines[flag.name] =
         fmt::format("{}: \"{}\"{}\n", flag.name.substr(2), Printable(value), origins[flag.name]);
