@@ -4,7 +4,10 @@
 
 #include <algorithm>
 #include <memory>
+#include <set>
 
+#include "absl/strings/ascii.h"
+#include "common/base/printable.h"
 #include "common/io/listen.h"
 #include "common/process/listeners.h"
 
@@ -18,6 +21,22 @@ std::vector<api::Url> SocketUrls(const CommonFlags& flags, const std::vector<api
   urls.insert(urls.end(), peer_urls.begin(), peer_urls.end());
   for (const Binding& binding : MetricsBindings(flags)) urls.push_back(binding.url);
   return urls;
+}
+
+std::set<std::string> NamespacesOf(const CommonFlags& flags) {
+  std::set<std::string> namespaces;
+  for (const auto* urls : {&flags.listen_client_urls, &flags.listen.client_http_urls,
+                           &flags.listen.proxy_protocol_urls}) {
+    for (const auto& [url, options] : *urls) {
+      if (options.has_namespace()) namespaces.insert(options.key_namespace);
+    }
+  }
+  return namespaces;
+}
+
+bool EndsWithSeparator(const std::string& key_namespace) {
+  const auto last = static_cast<unsigned char>(key_namespace.back());
+  return absl::ascii_isascii(last) && !absl::ascii_isalnum(last);
 }
 
 }  // namespace
@@ -46,6 +65,36 @@ Status CheckDistinctListeners(const CommonFlags& flags, const std::vector<api::U
     }
   }
   return OkStatus();
+}
+
+Status CheckNamespaces(const CommonFlags& flags) {
+  const std::set<std::string> namespaces = NamespacesOf(flags);
+  for (const std::string& outer : namespaces) {
+    if (EndsWithSeparator(outer)) continue;
+    for (const std::string& inner : namespaces) {
+      if (inner == outer || !inner.starts_with(outer) || inner[outer.size()] == '/') continue;
+      return MakeStatus(
+          StatusCode::kInvalidArgument,
+          fmt::format("the namespace \"{0}\" contains the namespace \"{1}\", so its clients could "
+                      "read and change the other's keys; end it with a separator, as in \"{0}/\", "
+                      "and move its keys to that prefix",
+                      Printable(outer), Printable(inner)));
+    }
+  }
+  return OkStatus();
+}
+
+std::vector<std::string> NamespaceWarnings(const CommonFlags& flags) {
+  std::vector<std::string> warnings;
+  for (const std::string& each : NamespacesOf(flags)) {
+    if (EndsWithSeparator(each)) continue;
+    warnings.push_back(
+        fmt::format("the namespace \"{0}\" does not end with a separator, so it contains any "
+                    "namespace such as \"{0}2\" that another node serves; prefer \"{0}/\" for new "
+                    "data",
+                    Printable(each)));
+  }
+  return warnings;
 }
 
 Status CheckListening(const CommonFlags& flags, const std::vector<api::Url>& peer_urls) {

@@ -1,5 +1,6 @@
 #pragma once
 
+#include <string>
 #include <vector>
 
 #include "common/api/urls.h"
@@ -14,6 +15,12 @@ void ChooseIpStacks(CommonFlags& flags, const std::vector<api::Url>& peer_urls);
 
 // Refuses an address that is given twice. It opens no socket.
 Status CheckDistinctListeners(const CommonFlags& flags, const std::vector<api::Url>& peer_urls);
+
+// A namespace is a plain prefix, so /team-a contains /team-ab. Refuses two such namespaces, unless
+// the outer one ends with a separator or the inner one continues with a slash.
+Status CheckNamespaces(const CommonFlags& flags);
+// Other nodes' namespaces are unknown, so each that does not end with a separator gets a warning.
+std::vector<std::string> NamespaceWarnings(const CommonFlags& flags);
 
 // Whether this process may listen on all the addresses that it was given: binds them, all at once,
 // and lets them go. Called before anything is made on disk, since log and store name the node of

@@ -64,6 +64,7 @@ std::optional<int> FinishParsing(const CommandLine& line, const CommonFlags& fla
                                  const std::vector<api::Url>& listen_peer_urls) {
   const ListenFlags& listen = flags.listen;
   Status status = CheckDistinctListeners(flags, listen_peer_urls);
+  status.Update(CheckNamespaces(flags));
   status.Update(CheckConfinement("--listen-client-http-urls", listen.client_http_urls, flags));
   status.Update(
       CheckConfinement("--listen-proxy-protocol-urls", listen.proxy_protocol_urls, flags));
@@ -71,7 +72,8 @@ std::optional<int> FinishParsing(const CommandLine& line, const CommonFlags& fla
   if (!line.only_checks()) return std::nullopt;
   std::fputs((line.DescribeSettings() + DescribeEffects(flags)).c_str(), stdout);
   std::fflush(stdout);
-  std::vector<std::string> warnings = flags.warnings;
+  std::vector<std::string> warnings = NamespaceWarnings(flags);
+  warnings.insert(warnings.begin(), flags.warnings.begin(), flags.warnings.end());
   for (const auto* filter : {&flags.tls.client_filter, &flags.tls.peer_filter}) {
     for (const tls::Finding& finding : tls::CheckValidity(*filter)) {
       if (!finding.text.empty()) warnings.push_back(finding.text);

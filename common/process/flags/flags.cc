@@ -18,6 +18,7 @@
 #include "common/process/flags/limits_parser.h"
 #include "common/process/flags/peer_trust.h"
 #include "common/process/host.h"
+#include "common/process/listen_check.h"
 #include "common/replica/registry/registration.h"
 
 namespace coppice::process {
@@ -326,6 +327,7 @@ void BeginLog(const CommonFlags& flags) {
   SetUpLogging(flags.log_level, flags.log_format);
   SetLogOutputs(flags.log_outputs);
   for (const std::string& warning : flags.warnings) COPPICE_LOG(kWarn, "{}", warning);
+  for (const std::string& warning : NamespaceWarnings(flags)) COPPICE_LOG(kWarn, "{}", warning);
 }
 
 void AddCommonFlags(CommandLine& line, CommonFlags& flags) {

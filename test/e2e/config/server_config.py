@@ -118,6 +118,19 @@ REFUSED = {
         (Config("--listen-client-urls=URL?namespace=/a/ --listen-client-http-urls=URL"), "would serve all keys"),
         (Config("--listen-client-urls=URL?namespace=/a/ --listen-proxy-protocol-urls=URL "
                 "--proxy-protocol-trusted-networks=127.0.0.1"), "would serve all keys")],
+    "namespaces that overlap by accident": [
+        (Config("--listen-client-urls=URL?namespace=/team-ab/,unix://a?namespace=/team-a"),
+         'the namespace "/team-a" contains the namespace "/team-ab/"'),
+        (Config("--listen-client-urls=URL?namespace=app --listen-client-http-urls=URL?namespace=app-test"),
+         'end it with a separator, as in "app/"'),
+        (Config("--namespace=/team --listen-client-urls=URL,unix://a?namespace=2/", roles=PROXY), '"/team2/"')],
+    "passwords in URLs, which are not printed": [
+        *((Config(f"--attach-etcd={url}", roles=VOTER), "no user name or password")
+          for url in ("http://ann:hidden@127.0.0.1:1", "ann:hidden@127.0.0.1:1",
+                      "http://ann:hidden,hidden/@127.0.0.1:1")),
+        *((Config(f"--archive=s3://key:{secret}@bucket/prefix", roles=("learner",)), "--archive-credentials-file")
+          for secret in ("hidden", "hidden/hidden")),
+        (Config("--listen-client-urls=http://ann:hidden@127.0.0.1:1"), "no user name or password")],
     "certificate checks that cannot apply": [
         (Config(f"{CERT} --trusted-ca-file={CA}"), "change --listen-client-urls to https://"),
         (Config(f"{PEER_CERT} --peer-trusted-ca-file={CA}"), "change the peer URLs to https://"),
@@ -144,6 +157,9 @@ ACCEPTED = [
     Config("--listen-client-urls=URL?namespace=/a/,unix://all --listen-client-http-urls=unix://http"),
     Config("--listen-client-urls=URL?namespace=/a/ --listen-client-http-urls=unix://http?namespace=/a/"),
     Config("--namespace=/a/ --listen-client-http-urls=URL", {"COPPICE_NAMESPACE": "production"}, roles=PROXY),
+    Config("--listen-client-urls=URL?namespace=/team/,unix://a?namespace=/team/a/,unix://b?namespace=/team/b"),
+    Config("--listen-client-urls=URL?namespace=/team,unix://a?namespace=/team/a/,unix://b?namespace=/team"),
+    Config("--listen-client-urls=URL?namespace=app:,unix://a?namespace=app:cache:"),
     Config("--cors=http://b", {"COPPICE_CORS": "http://a"}),
     Config("--cors= --cert-file= --trusted-ca-file= --peer-trusted-ca-file="),
     Config("--peer-auto-tls --peer-client-cert-auth", tls="peer"),
@@ -267,11 +283,18 @@ def a_check_warns_of_an_expired_certificate(_nodes):
     assert done.returncode == 0 and "old.pem" in done.stderr, done
 
 
+def a_namespace_without_a_separator_gets_a_warning(_nodes):
+    for namespace, warns in (("/team-a", True), ("/team-a/", False)):
+        done = Config(f"--namespace={namespace}").check("proxy")
+        assert done.returncode == 0 and ("does not end with a separator" in done.stderr) == warns, done
+
+
 def main():
     results = harness.Results()
     for name, cases in REFUSED.items():
         results.case(f"refused: {name}", network.run, neither_a_check_nor_a_start_accepts, cases)
-    results.each((safe_neighbours_are_accepted, a_check_warns_of_an_expired_certificate), through=network.run)
+    results.each((safe_neighbours_are_accepted, a_check_warns_of_an_expired_certificate,
+                  a_namespace_without_a_separator_gets_a_warning), through=network.run)
     for name, config in FROM_ETCD.items():
         results.case(f"starts: {name}", network.run, starts_as_in_etcd, config)
     for role in ROLES:
