@@ -122,11 +122,9 @@ void WebSocketSession::Deliver(std::string_view json) {
     return;
   }
   const Status status = call_->AddRequest(json);
-  const bool first = !std::exchange(any_delivered_, true);
   if (status.ok()) return;
   body_ended_ = true;
-  // In etcd, malformed JSON ends the requests, but the watches created before it continue.
-  first ? call_->Abort(status) : call_->EndRequests();
+  call_->Abort(status);
 }
 
 void WebSocketSession::Append(std::string_view body) {

@@ -74,8 +74,7 @@ class WebSocketSession final : private PlainCall::Client, private Upload::Sender
   std::string body_;
   std::size_t delivered_bytes_ = 0;  // of body_
   JsonSplitter splitter_;
-  bool backlog_ = false;  // body_ may hold complete requests
-  bool any_delivered_ = false;
+  bool backlog_ = false;     // body_ may hold complete requests
   bool body_ended_ = false;  // further messages are discarded
   bool draining_ = false;
   bool above_low_ = false;  // the call's unsent bytes have reached Call::kLowWater

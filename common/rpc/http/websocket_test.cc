@@ -146,12 +146,12 @@ TEST_F(WebSocket, AMalformedFirstRequestIsReported) {
   EXPECT_EQ(Turn(ClientFrame("bad")), Frame("error: a bad body") + CloseFrame(1000));
 }
 
-TEST_F(WebSocket, AMalformedLaterRequestEndsOnlyTheRequests) {
+TEST_F(WebSocket, AMalformedLaterRequestIsReportedAndEndsTheCall) {
   Open("Endless");
-  EXPECT_EQ(Turn(ClientFrame("{1}") + ClientFrame("bad")), Frame("{1}"));
-  EXPECT_EQ(Turn(ClientFrame("{2}")), "");
-  EXPECT_EQ(service.counts().half_closed, 1);
-  EXPECT_FALSE(Closed());
+  EXPECT_EQ(Turn(ClientFrame("{1}") + ClientFrame("bad")),
+            Frame("{1}") + Frame("error: a bad body") + CloseFrame(1000));
+  EXPECT_EQ(service.counts().messages, 1);
+  EXPECT_TRUE(Closed());
 }
 
 TEST_F(WebSocket, FragmentsAreCountedAndLimited) {

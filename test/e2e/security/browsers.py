@@ -61,7 +61,6 @@ def watches_over_websocket(address):
         assert stream.recv_data(control_frame=True) == (websocket.ABNF.OPCODE_PONG, b"hello")
         stream.send_binary(b'{"cancel_request": {"watch_id": 0}}')
         assert result(stream)["canceled"]
-        stream.send("not JSON")
         for value in (b64("v" * 600_000), b64("small")):
             call(address, "kv/put", {"key": b64("a")})
             call(address, "kv/put", {"key": b64("b"), "value": value})
@@ -133,6 +132,18 @@ def serves_single_requests_over_websocket(address):
         assert size > 500_000 and size % 512 == 32, size
 
 
+def reports_a_malformed_later_request(address):
+    for request, cause in (("not JSON", "not JSON"), ('{"create_request": {"key": 7}}', "create_request.key")):
+        with connect(address, "watch") as stream:
+            stream.send(json.dumps({"create_request": {"key": b64("quiet")}}))
+            stream.send("\n")
+            assert result(stream)["created"]
+            stream.send(request)
+            error = json.loads(stream.recv())["error"]
+            assert error["code"] == 3 and cause in error["message"], error
+            assert stream.recv_data() == (websocket.ABNF.OPCODE_CLOSE, b"\x03\xe8")
+
+
 def ends_a_stream_at_its_timeout(address):
     for version in VERSIONS:
         _, _, text = curl(f"http://{address}/v3/watch", version, "-H", "Grpc-Timeout: 300m",
@@ -184,7 +195,8 @@ def tls_and_metrics_ports_take_any_host():
 SHARED = (watches_over_websocket, keeps_alive_over_websocket, streams_to_http10_without_chunks, answers_preflights,
           takes_any_grpc_authority)
 OWN = (serves_single_requests_over_websocket, ends_a_stream_at_its_timeout, refuses_other_origins_and_hosts,
-       grpc_exceptions_do_not_open_the_gateway, a_page_of_another_origin_sends_and_reads_coppices_headers)
+       grpc_exceptions_do_not_open_the_gateway, a_page_of_another_origin_sends_and_reads_coppices_headers,
+       reports_a_malformed_later_request)
 
 
 def main():
