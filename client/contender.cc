@@ -4,6 +4,7 @@
 
 #include <algorithm>
 #include <optional>
+#include <system_error>
 #include <vector>
 
 #include "client/renewer.h"
@@ -63,8 +64,7 @@ Status Contender::Acquire(const std::string& value, const WaitOptions& options) 
   const bool waits = oldest.ok() && !*oldest;
   COPPICE_RETURN_IF_ERROR(
       Settle(waits ? AwaitTurn(deadline, either.get_token()) : oldest.status()));
-  StartMonitor();
-  return OkStatus();
+  return StartMonitor();
 }
 
 StatusOr<bool> Contender::TryAcquire(const CallOptions& options) {
@@ -72,7 +72,7 @@ StatusOr<bool> Contender::TryAcquire(const CallOptions& options) {
   const StatusOr<bool> oldest = Enqueue("", options);
   COPPICE_RETURN_IF_ERROR(Settle(oldest.status()));
   if (*oldest) {
-    StartMonitor();
+    COPPICE_RETURN_IF_ERROR(StartMonitor());
   } else {
     Release({.timeout = kWithdrawTimeout}).IgnoreError();
   }
@@ -239,8 +239,14 @@ Status Contender::Settle(const Status& status) {
   return result;
 }
 
-void Contender::StartMonitor() {
-  monitor_ = std::jthread([this](const std::stop_token& stop) { deleted_ = AwaitLoss(stop); });
+Status Contender::StartMonitor() {
+  try {
+    monitor_ = std::jthread([this](const std::stop_token& stop) { deleted_ = AwaitLoss(stop); });
+    return OkStatus();
+  } catch (const std::system_error&) {
+    Release({.timeout = kWithdrawTimeout}).IgnoreError();
+    return ThreadRefused("watch " + name_);
+  }
 }
 
 bool Contender::AwaitLoss(const std::stop_token& stop) {

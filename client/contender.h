@@ -59,7 +59,8 @@ class Contender {
   // Ends an acquisition, and gives up the key unless both it and the session are good. A key that
   // the earlier session may have held stays for the next acquisition.
   Status Settle(const Status& status);
-  void StartMonitor();
+  // Gives up the key if the system refuses a thread.
+  Status StartMonitor();
   // Returns true once the owner's key is gone, and false at `stop` or the end of the session.
   bool AwaitLoss(const std::stop_token& stop);
 

@@ -4,6 +4,7 @@
 
 #include "absl/time/time.h"
 #include "client/rpc_calls.h"
+#include "common/base/thread.h"
 
 namespace coppice::client {
 namespace {
@@ -13,15 +14,22 @@ constexpr Micros kRenewerSleepMax = 500 * kMillisecond;
 
 }  // namespace
 
+Status ThreadRefused(const std::string& purpose) {
+  return MakeStatus(
+      StatusCode::kResourceExhausted,
+      "cannot start a thread to " + purpose +
+          "; raise the process's limit on threads (ulimit -u, or the cgroup's pids.max)");
+}
+
 Renewer::Renewer(Client& client, LeaseId lease, const KeepAlive::Start& start)
     : client_(client),
       lease_(lease),
       keep_alive_(start, Rng(static_cast<std::uint64_t>(lease))),
-      thread_([this] { Run(); }) {}
+      thread_(TryStartThread([this] { Run(); })) {}
 
 Renewer::~Renewer() {
   Stop();
-  thread_.join();
+  if (started()) thread_.join();
 }
 
 void Renewer::Stop() {

@@ -2,6 +2,7 @@
 
 #include <optional>
 #include <stop_token>
+#include <string>
 #include <thread>
 
 #include "absl/base/thread_annotations.h"
@@ -21,6 +22,7 @@ class Renewer {
   Renewer(const Renewer&) = delete;
   Renewer& operator=(const Renewer&) = delete;
 
+  bool started() const { return thread_.joinable(); }  // false if the system refused the thread
   // Stops renewing. Does not wait for the thread, so a stop callback may call it.
   void Stop();
   void ReportLeaseGone() { Step(KeepAlive::LeaseGone{}); }
@@ -49,5 +51,8 @@ class Renewer {
   Status end_ ABSL_GUARDED_BY(mutex_);  // the first reason for which the session ended
   std::thread thread_;
 };
+
+// The error of a call that could not start the thread that it needs for `purpose`.
+Status ThreadRefused(const std::string& purpose);
 
 }  // namespace coppice::client

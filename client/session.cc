@@ -22,8 +22,10 @@ StatusOr<std::unique_ptr<Session>> Session::Open(Client& client, const SessionOp
                                .ttl_s = lease->ttl_s,
                                .endpoint = static_cast<std::size_t>(answered - endpoints.begin()),
                                .endpoints = endpoints.size()};
-  return std::unique_ptr<Session>(new Session(
-      client, *lease, std::make_unique<Renewer>(client, lease->id, start), options.lease != 0));
+  auto renewer = std::make_unique<Renewer>(client, lease->id, start);
+  if (!renewer->started()) return ThreadRefused("renew the session");  // the lease will expire
+  return std::unique_ptr<Session>(
+      new Session(client, *lease, std::move(renewer), options.lease != 0));
 }
 
 Session::Session(Client& client, const Lease& lease, std::unique_ptr<Renewer> renewer, bool resumed)

@@ -2,6 +2,7 @@
 
 #include "absl/time/time.h"
 #include "client/rpc_calls.h"
+#include "common/base/thread.h"
 
 namespace coppice::client {
 
@@ -49,7 +50,8 @@ void Sweeper::Release(const std::string& key, const KeyFate& fate) {
 
 void Sweeper::WakeForSuspects() {
   if (ledger_.suspects() == 0) return;
-  if (!thread_.joinable()) thread_ = std::thread([this] { Run(); });
+  // If the system refuses the thread, the next release tries again.
+  if (!thread_.joinable()) thread_ = TryStartThread([this] { Run(); });
   changed_.Signal();
 }
 

@@ -5,10 +5,13 @@
 // Reads one command per line, and answers with "ok ..." or the status. It prefers the endpoints in
 // their order. Lease IDs are decimal, times are milliseconds, and a timeout of -1 means none.
 
+#include <dlfcn.h>
 #include <fmt/format.h>
 #include <fmt/ranges.h>
+#include <pthread.h>
 
 #include <atomic>
+#include <cerrno>
 #include <chrono>
 #include <iostream>
 #include <map>
@@ -27,6 +30,8 @@ namespace {
 
 using Answer = StatusOr<std::string>;
 
+thread_local bool refuses_threads = false;
+
 Answer Plain(const Status& status) {
   return status.ok() ? Answer("") : Answer(status);
 }
@@ -39,6 +44,7 @@ class Shell {
     words_ = std::istringstream(line);
     const std::string object = Word();
     const std::string verb = Word();
+    if (object == "threads") return std::to_string(refuses_threads = verb == "refuse");
     if (object == "lease") return OnLease(verb);
     if (object == "session") return OnSession(verb);
     if (object == "leader") return OnLeader(verb, Word());
@@ -200,6 +206,19 @@ class Shell {
 
 }  // namespace
 }  // namespace coppice::client
+
+// A sanitizer's own pthread_create, if there is one.
+extern "C" [[gnu::weak]] decltype(pthread_create) __interceptor_pthread_create;
+
+// A real limit would also refuse the threads that gRPC starts in the background.
+extern "C" int pthread_create(pthread_t* thread, const pthread_attr_t* attr, void* (*run)(void*),
+                              void* argument) noexcept {
+  if (coppice::client::refuses_threads) return EAGAIN;
+  if (__interceptor_pthread_create)
+    return __interceptor_pthread_create(thread, attr, run, argument);
+  const auto next = reinterpret_cast<decltype(&pthread_create)>(dlsym(RTLD_NEXT, "pthread_create"));
+  return next(thread, attr, run, argument);
+}
 
 int main(int argc, char** argv) {
   if (argc != 2 && argc != 4) return 2;

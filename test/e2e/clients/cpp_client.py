@@ -173,6 +173,17 @@ def failed_acquisitions_leave_no_key(scene):
     waiter.ok("mutex lock busy")
 
 
+def a_refused_thread_is_an_error_and_leaves_no_key(scene):
+    shell = scene.shell()
+    shell.ok("threads refuse")
+    for command in ("mutex lock threads", "mutex try threads", "election campaign threads value"):
+        shell.fails(command, "RESOURCE_EXHAUSTED: cannot start a thread")
+    harness.eventually(lambda: not scene.keys("threads/"))
+    shell.fails("session open 600", "RESOURCE_EXHAUSTED: cannot start a thread")
+    shell.ok("threads allow")
+    shell.ok("mutex lock threads")
+
+
 def a_lost_reply_creates_no_second_key(scene):
     relay = scene.relay()
     shell = scene.shell(relay.address)
@@ -425,7 +436,7 @@ CASES = [lease_calls, a_session_closes_or_hands_over_its_lease, a_revocation_end
          a_waiter_survives_a_silent_watch, the_lease_example_registers_a_key, the_lock_example_counts_under_the_lock,
          the_election_example_follows_etcdctl, elections_are_shared_with_etcdctl,
          a_successor_adopts_a_key_with_a_suffix, a_successor_keeps_a_held_key_when_its_lock_fails,
-         a_late_observer_gets_every_leader_and_value]
+         a_late_observer_gets_every_leader_and_value, a_refused_thread_is_an_error_and_leaves_no_key]
 
 
 def run(case, cluster):
