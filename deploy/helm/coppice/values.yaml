@@ -107,6 +107,8 @@ proxies:
     requests: {cpu: 1000m, memory: 256Mi}
     limits: {memory: 1Gi}
   flags: {}
+  # With flags.namespace, this lets clients compact. A compaction removes the history of all keys.
+  allowCompaction: false
   podAnnotations: {}
   podLabels: {}
   nodeSelector: {}

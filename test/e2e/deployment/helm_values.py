@@ -40,7 +40,7 @@ VARIANTS = [
     f"{APART}.topologyKey=r,{APART}.labelSelector.matchLabels.k=l,"
     "podSecurityContext.runAsUser=null,podSecurityContext.runAsGroup=null,podSecurityContext.fsGroup=null",
     ATTACH_SECURELY,
-    f"{SCALE_PROXIES},{SCALE_ON_READS}",
+    f"{SCALE_PROXIES},{SCALE_ON_READS},proxies.allowCompaction=true",
     ARCHIVE,
     ARCHIVE_ELSEWHERE,
     ARCHIVE_BY_ROLE,
@@ -126,6 +126,22 @@ def flags_reach_their_tiers(helm):
             "--socket-reuse-port=false"} <= args["coppice-voter"], args
     assert {"--log-level=warn", "--threads=2", "--socket-reuse-port=true"} <= args["coppice-learner"], args
     assert done.stdout.count("{name: COPPICE_MAX_CONNECTION_AGE, value: 2m}") == 3
+
+
+def proxies_with_a_namespace_can_allow_compaction(helm):
+    for allowed, count in (("true", 1), ("false", 0), ("null", 0)):
+        done = render(helm, "--set", f"proxies.flags.namespace=/a/,proxies.allowCompaction={allowed}")
+        assert done.returncode == 0 and done.stdout.count("compaction=allow") == count, done.stderr
+    proxies = render(helm, "--set", "proxies.allowCompaction=true", "-s", "templates/proxies.yaml")
+    assert "- --listen-client-urls=https://0.0.0.0:2379?compaction=allow\n" in proxies.stdout, proxies
+
+
+def backups_avoid_proxies_with_a_namespace(helm):
+    voters = ",".join(f"https://coppice-voter-{i}.coppice-voter.default.svc.cluster.local:2379" for i in range(3))
+    for values, wanted in (("", "https://coppice.default.svc.cluster.local:2379"),
+                           ("proxies.flags.namespace=/a/", voters)):
+        done = render(helm, f"--set={values}", "--namespace=default", "-s", "templates/backup.yaml")
+        assert f'COPPICECTL_ENDPOINTS, value: "{wanted}"' in done.stdout, done
 
 
 def autoscaled_proxies_serve_the_clients(helm):
@@ -363,4 +379,5 @@ CASES = [lint_finds_nothing, bad_values_are_named, flags_reach_their_tiers, the_
          rate_limits_change_only_their_config_map, autoscaled_proxies_serve_the_clients,
          a_cpu_limit_lowers_the_default_request, the_archive_gets_its_flags_and_secrets,
          only_the_first_learners_archive, the_archive_changes_only_the_learners,
-         only_learners_get_the_archives_service_account]
+         only_learners_get_the_archives_service_account, proxies_with_a_namespace_can_allow_compaction,
+         backups_avoid_proxies_with_a_namespace]

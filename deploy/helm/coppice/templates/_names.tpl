@@ -21,6 +21,16 @@
 {{ include "coppice.clientScheme" . }}://{{ include "coppice.name" . }}.{{ include "coppice.domain" . }}:2379
 {{- end }}
 
+{{/* The client Service, or the voters if the proxies have a namespace, where backups are refused. */}}
+{{- define "coppice.backupEndpoints" -}}
+{{- if get .Values.proxies.flags "namespace" }}
+{{- $name := include "coppice.name" . }}
+{{- range $i := until (int .Values.voters.replicas) }}
+{{- if $i }},{{ end }}{{ include "coppice.clientScheme" $ }}://{{ $name }}-voter-{{ $i }}.{{ $name }}-voter.{{ include "coppice.domain" $ }}:2379
+{{- end }}
+{{- else }}{{ include "coppice.endpoint" . }}{{ end }}
+{{- end }}
+
 {{/* The tier behind the client Service. */}}
 {{- define "coppice.frontTier" -}}
 {{- if or .Values.proxies.replicas (include "coppice.autoscaled" .Values.proxies) }}proxy

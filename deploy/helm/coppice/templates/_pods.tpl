@@ -188,7 +188,7 @@ topologySpreadConstraints:
 {{- define "coppice.args" -}}
 {{- $ := first . }}{{ $component := index . 1 }}{{ $tier := last . }}
 - --name=$(POD_NAME)
-- --listen-client-urls={{ include "coppice.clientScheme" $ }}://0.0.0.0:2379
+- --listen-client-urls={{ include "coppice.clientScheme" $ }}://0.0.0.0:2379{{ if $tier.allowCompaction }}?compaction=allow{{ end }}
 {{- /* When clients use TLS, the status page takes logins only over TLS. */}}
 - --listen-metrics-urls=http://0.0.0.0:2381{{ if $.Values.tls.client.enabled }},https://0.0.0.0:2382{{ end }}
 - --shutdown-delay={{ int $.Values.shutdownDelaySeconds }}s

@@ -26,7 +26,7 @@ spec:
               workingDir: /backups
               env:
                 - {name: KEEP, value: {{ int $backup.keep | quote }}}
-                - {name: COPPICECTL_ENDPOINTS, value: {{ include "coppice.endpoint" . | quote }}}
+                - {name: COPPICECTL_ENDPOINTS, value: {{ include "coppice.backupEndpoints" . | quote }}}
                 - {name: COPPICECTL_DIAL_TIMEOUT, value: 30s}
                 {{- include "coppice.ctlEnv" . | trim | nindent 16 }}
                 {{- with $backup.env }}
