@@ -65,6 +65,12 @@ def fails_over():
         assert alone.code == 2 and "cannot connect to any of" in alone.err, alone
 
 
+def names_the_missing_bound():
+    with harness.etcd() as etcd:
+        done = coppicectl.run(etcd["client"], "get", "a", "--consistency=bounded")
+    assert done.returncode != 0 and "needs a maximum staleness" in done.stderr, done
+
+
 def shows_an_etcd_as_a_cluster():
     with harness.etcd("v1") as etcd:
         answer = commands.Runner(COPPICECTL, etcd["client"]).run([commands.Step("cluster")])[0]
@@ -115,6 +121,7 @@ def main():
         if name not in CHANGED_CASES:
             results.case(f"coppicectl {name}", compare, steps, name)
     results.case("coppicectl passes over a dead endpoint", fails_over)
+    results.case("coppicectl names the missing bound of a bounded read", names_the_missing_bound)
     results.case("coppicectl make-mirror", mirrors)
     results.case("coppicectl cluster", shows_an_etcd_as_a_cluster)
     return results.close()
