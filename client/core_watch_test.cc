@@ -1,6 +1,7 @@
 #include <gtest/gtest.h>
 
 #include "client/core_harness.h"
+#include "common/replica/watch/watch_events.h"
 
 namespace coppice::client {
 namespace {
@@ -178,6 +179,18 @@ TEST_F(ClientCoreWatch, WithoutALeaderItIsOpenedElsewhere) {
   Receive(canceled);
   EXPECT_NE(h.Sent().endpoint, first);
   EXPECT_EQ(h.Sent().watch_start, 11);
+}
+
+TEST_F(ClientCoreWatch, OneWhoseReaderPausedIsResumedAfterItsLastEvent) {
+  Begin(0);
+  Receive(Created(10));
+  Receive(Events(12));
+  WatchReply canceled;
+  canceled.header = {0xc0, 90};
+  canceled.canceled = true;
+  canceled.cancel_reason = replica::kWatchTooSlow;
+  Receive(canceled);
+  EXPECT_EQ(h.Sent().watch_start, 13);
 }
 
 TEST_F(ClientCoreWatch, AnyOtherCancelEndsItWithItsReason) {

@@ -9,6 +9,7 @@
 #include <utility>
 
 #include "client/ctl/text.h"
+#include "client/retry.h"
 
 namespace coppice::ctl {
 namespace {
@@ -85,7 +86,8 @@ class HistoryReplay {
     if (const auto refusal = client::AuthErrorOfWatch(response.cancel_reason())) {
       return {static_cast<grpc::StatusCode>(refusal->code()), std::string(MessageOf(*refusal))};
     }
-    return {grpc::OUT_OF_RANGE, EscapeControls(CancelReason(response))};
+    return {client::MayReopen(response.cancel_reason()) ? grpc::UNAVAILABLE : grpc::OUT_OF_RANGE,
+            EscapeControls(CancelReason(response))};
   }
 
   void Take(const etcdserverpb::WatchResponse& response) {
