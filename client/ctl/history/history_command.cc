@@ -89,7 +89,7 @@ class HistoryCommand final : public Command {
     if (start_ == 0 && since_.empty() && !follow_) return ListNewest(reader, context.options);
     Revision first = 0;
     if (Outcome failed = FindFirst(context.session, reader, first)) return failed;
-    if (follow_) return Follow(context.session, reader, first, print);
+    if (follow_) return Follow(reader.Patient(), first, print);
     Outcome failed = Summarize(reader, first, reader.current(), print);
     if (!failed && listed == 0) ExplainEmptyList(reader.span(), filter_, context.options);
     return failed;
@@ -135,48 +135,70 @@ class HistoryCommand final : public Command {
       return {};
     }
     first = start_ == 0 ? reader.current() + 1 : std::max<Revision>(start_, 2);
-    // A trail is resumed at the revision after its last line.
-    if (Outcome failed =
-            follow_ && first == reader.current() + 1 ? Outcome() : reader.RequireReadable(start_)) {
-      return failed;
-    }
+    // A trail is resumed at the revision after its last line. If that is compacted, only the
+    // server can tell whether the span has changed since.
+    if (follow_ && first <= reader.current() + 1) return {};
+    if (Outcome failed = reader.RequireReadable(start_)) return failed;
     // A compaction may have removed the deletions of its own revision.
     return reader.RequireReadable(first - 1);
   }
 
-  // A watch brings the new revisions. The replay takes over for one that is too large for it.
-  Outcome Follow(const Session& session, HistoryReader& reader, Revision next,
-                 const TakeSummary& take) const {
+  // Ends only at --limit, or when something is lost or refused. The error names the first revision
+  // that the trail may lack.
+  Outcome Follow(HistoryReader reader, Revision next, const TakeSummary& take) const {
     bool more = true;
-    const TakeSummary counted = [&](const RevisionSummary& found) { return more = take(found); };
-    while (true) {
-      if (Outcome failed = Summarize(reader, next, reader.current(), counted); failed || !more)
-        return failed;
-      next = std::max(next, reader.current() + 1);
-      etcdserverpb::WatchCreateRequest create;
-      create.set_key(reader.span().key);
-      create.set_range_end(reader.span().end);
-      create.set_start_revision(next);
-      const auto watcher = reader.client().Watch(create, HistoryReader::Linearizable());
-      Summarizer summarizer(AskServerForStamps(reader, filter_), filter_, counted);
-      WatchBatches batches(*watcher);
-      for (auto batch = batches.Take(); !batch.empty(); batch = batches.Take()) {
-        for (const etcdserverpb::WatchResponse& response : batch) {
-          for (const mvccpb::Event& event : response.events()) {
-            summarizer.Add(event);
-            next = event.kv().mod_revision() + 1;
-          }
-        }
-        if (Outcome failed = summarizer.Flush(); failed || !more) return failed;
-      }
-      const etcdserverpb::WatchResponse& response = batches.end();
-      if (!response.canceled()) return session.Report(*watcher);
-      if (response.cancel_reason().find("exceed the memory limit") == std::string::npos) {
-        return Error(fmt::format("the trail ends before revision {}: {}", next,
-                                 EscapeControls(CancelReason(response))));
-      }
-      if (Outcome failed = reader.Refresh()) return failed;
+    const TakeSummary counted = [&](const RevisionSummary& found) {
+      next = found.revision + 1;
+      return more = take(found);
+    };
+    Outcome failed;
+    while (!failed && more) {
+      failed = WatchTrail(reader, next, counted, more);
+      if (failed || !more) break;
+      // The replay takes over for a revision that is too large for a watch.
+      failed = reader.Refresh();
+      if (!failed) failed = Summarize(reader, next, reader.current(), counted);
+      if (!failed) next = std::max(next, reader.current() + 1);
     }
+    if (failed) {
+      failed->message = fmt::format("the trail ends before revision {}: {}", next, failed->message);
+    }
+    return failed;
+  }
+
+  // Advances `next`. Succeeds when `more` is false, or at a revision that is too large for a watch.
+  Outcome WatchTrail(HistoryReader& reader, Revision& next, const TakeSummary& take,
+                     const bool& more) const {
+    etcdserverpb::WatchCreateRequest create;
+    create.set_key(reader.span().key);
+    create.set_range_end(reader.span().end);
+    create.set_start_revision(next);
+    // The replay reads the state before `next`, which must therefore keep ahead of compactions.
+    create.set_progress_notify(true);
+    const auto watcher = reader.client().Watch(create, HistoryReader::Linearizable());
+    Summarizer summarizer(AskServerForStamps(reader, filter_), filter_, take);
+    WatchBatches batches(*watcher);
+    for (auto batch = batches.Take(); !batch.empty(); batch = batches.Take()) {
+      for (const etcdserverpb::WatchResponse& response : batch) {
+        for (const mvccpb::Event& event : response.events()) summarizer.Add(event);
+      }
+      if (Outcome failed = summarizer.Flush(); failed || !more) return failed;
+      const etcdserverpb::WatchResponse& last = batch.back();
+      const Revision seen = last.events().empty() ? last.header().revision()
+                                                  : last.events().rbegin()->kv().mod_revision();
+      next = std::max(next, seen + 1);
+    }
+    const etcdserverpb::WatchResponse& response = batches.end();
+    if (!response.canceled()) return reader.Report(*watcher);
+    if (response.compact_revision() != 0) {
+      return Error(fmt::format(
+          "it has been compacted, and changes through revision {} may be missing; an archive may "
+          "still have them. To go on without them, use --rev={}",
+          response.compact_revision() - 1, response.compact_revision()));
+    }
+    if (response.cancel_reason().find("exceed the memory limit") != std::string::npos) return {};
+    if (client::AuthErrorOfWatch(response.cancel_reason())) return reader.Report(*watcher);
+    return Error(EscapeControls(CancelReason(response)));
   }
 
   // A watch only runs forwards, so this tries ever longer windows back from the present.

@@ -12,6 +12,7 @@ namespace coppice::ctl {
 namespace {
 
 constexpr Micros kHistoryTimeout = 30 * kSecond;
+constexpr Micros kNoTimeLimit = 365 * 24 * 3600 * kSecond;
 constexpr std::size_t kLookupBytes = 2U << 20;
 // Before 3.7, etcd loads a page's values even if only its keys are wanted.
 constexpr std::int64_t kEtcdPageKeys = 500;
@@ -73,10 +74,18 @@ KeySpan KeySpan::OfPrefix(const std::string& prefix) {
 }
 
 HistoryReader::HistoryReader(Context& context, KeySpan span, std::size_t txn_ops_max)
-    : session_(context.session),
-      client_(HistoryClientOptions(context)),
-      span_(std::move(span)),
-      txn_ops_max_(txn_ops_max) {}
+    : HistoryReader(context.session, HistoryClientOptions(context), std::move(span), txn_ops_max) {}
+
+HistoryReader::HistoryReader(Session& session, const client::ClientOptions& options, KeySpan span,
+                             std::size_t txn_ops_max)
+    : session_(session), client_(options), span_(std::move(span)), txn_ops_max_(txn_ops_max) {}
+
+HistoryReader HistoryReader::Patient() const {
+  client::ClientOptions options = session_.OptionsFor(session_.endpoints());
+  options.timeout = kNoTimeLimit;
+  options.unreached_passes_max = 0;
+  return {session_, options, span_, txn_ops_max_};
+}
 
 client::CallOptions HistoryReader::Linearizable() {
   return {.mode = ReadMode::kLinearizable};

@@ -28,6 +28,10 @@ class HistoryReader {
 
   HistoryReader(Context& context, KeySpan span, std::size_t txn_ops_max = kTxnOpsDefault);
 
+  // Returns a reader of the same span whose calls have no time limit, and wait for the servers and
+  // their quorum to return.
+  HistoryReader Patient() const;
+
   // Reads the current revision and the server's status. Call it first, and again to update them.
   Outcome Refresh();
   Revision current() const { return current_; }
@@ -62,9 +66,12 @@ class HistoryReader {
   static client::CallOptions Linearizable();
   // Explains a failed read.
   Outcome Report(const client::CallResult& result) const;
+  Outcome Report(const client::Watcher& watcher) const { return session_.Report(watcher); }
 
  private:
   class Cursor;
+  HistoryReader(Session& session, const client::ClientOptions& options, KeySpan span,
+                std::size_t txn_ops_max);
   Outcome Range(const etcdserverpb::RangeRequest& request, etcdserverpb::RangeResponse& reply);
   client::Result<etcdserverpb::RangeResponse> Probe(Revision revision);
   // A single key is read without a transaction.
