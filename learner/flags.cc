@@ -135,7 +135,7 @@ std::optional<int> ParseFlags(int argc, const char* const* argv, LearnerOptions&
   const Status tls = process::OpenTlsForUpstreams(options.flags, options.srv, options.upstream,
                                                   options.listen_peer_urls);
   if (!tls.ok()) return process::FlagError(tls);
-  return process::FinishParsing(line, options.flags, options.listen_peer_urls);
+  return process::FinishParsing(line, options.flags, NodeRole::kLearner, options.listen_peer_urls);
 }
 
 }  // namespace coppice::learner

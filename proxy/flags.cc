@@ -120,7 +120,7 @@ std::optional<int> ParseFlags(int argc, const char* const* argv, ProxyOptions& o
   const Status tls =
       process::OpenTlsForUpstreams(options.flags, options.srv, options.upstreams, {});
   if (!tls.ok()) return process::FlagError(tls);
-  return process::FinishParsing(line, options.flags, {});
+  return process::FinishParsing(line, options.flags, NodeRole::kProxy, {});
 }
 
 }  // namespace coppice::proxy

@@ -17,8 +17,7 @@ ListenerPlaces ListenersAt(const Url& url, const std::vector<ListenUrl>& listene
     for (std::size_t i = 0; i < listeners.size(); ++i) {
       const Url& own = listeners[i].url;
       const ListenerDefault& options = listeners[i].default_consistency;
-      const std::uint32_t via =
-          options.local_watches ? WithLocalWatches(ViaOf(url.host)) : ViaOf(url.host);
+      const std::uint32_t via = ScopeWithSwitches(ViaOf(url.host), options);
       if (match == Match::kVia && ViaOf(options) != via) continue;
       if (match == Match::kAddress && !url.SameSocket(own)) continue;
       if (match == Match::kPort && (url.port == 0 || url.port != own.port)) continue;
@@ -75,6 +74,7 @@ std::vector<ListenerDefault> ReadDefaultsOf(const std::vector<Url>& advertised,
   for (ListenerDefault& each : defaults) {
     each.prefixes.clear();
     each.local_watches = false;
+    each.syncs_in_zone = false;
     each.allows_compaction = false;
     each.key_namespace.clear();
   }
@@ -110,7 +110,7 @@ std::vector<std::string> OwnUrlsOf(const ListenerDefault& listener,
   std::vector<std::string> urls;
   const auto add = [&](Url url, const ListenerDefault& options) {
     if (url.Wildcard()) url.host = host;
-    if (options.namespace_kind == listener.namespace_kind) urls.push_back(url.ToString());
+    if (HaveSameOptions(options, listener)) urls.push_back(url.ToString());
   };
   const std::vector<ListenerDefault> defaults = ReadDefaultsOf(advertised, listeners);
   for (std::size_t i = 0; i < advertised.size(); ++i) add(advertised[i], defaults[i]);
@@ -131,6 +131,10 @@ std::pair<int, Micros> Weakness(const Consistency& consistency) {
       break;
   }
   return {3, 0};
+}
+
+bool HaveSameOptions(const ListenerDefault& a, const ListenerDefault& b) {
+  return Weakness(a) == Weakness(b) && a.scope == b.scope && a.namespace_kind == b.namespace_kind;
 }
 
 bool MayBeWeaker(const ListenerDefault& a, const ListenerDefault& b) {

@@ -34,6 +34,8 @@ std::vector<std::string> OwnUrlsOf(const ListenerDefault& listener,
 
 // Lower is stricter.
 std::pair<int, Micros> Weakness(const Consistency& consistency);
+// Compares what the registry carries of each listener.
+bool HaveSameOptions(const ListenerDefault& a, const ListenerDefault& b);
 // Whether `a` may be weaker than `b` for some key.
 bool MayBeWeaker(const ListenerDefault& a, const ListenerDefault& b);
 // Makes `kept` at least as weak as `other` for every key.

@@ -221,10 +221,16 @@ Status ParseListenerOption(std::string_view key, std::string_view value, Listene
                ? OkStatus()
                : BadValue(key, value, "valid; write compaction=allow, or leave the option out");
   }
+  if (key == "sync") {
+    out.syncs_in_zone = value == "zone";
+    return out.syncs_in_zone
+               ? OkStatus()
+               : BadValue(key, value, "valid; write sync=zone, or leave the option out");
+  }
   if (key != "via") {
     return Invalid("unknown listener option \"" + std::string(key) +
                    "\"; accepted are compaction, consistency, max-staleness, namespace, prefix, "
-                   "via and watch-start");
+                   "sync, via and watch-start");
   }
   if (value.empty()) return Invalid("via is empty; give it the host of an advertised URL");
   const bool bracketed = value.starts_with('[') && value.ends_with(']');
@@ -341,7 +347,7 @@ Status ParseListenerDefault(std::string_view query, ListenerDefault& out,
   }
   COPPICE_RETURN_IF_ERROR(CheckBounds(kQueryNames, out));
   COPPICE_RETURN_IF_ERROR(SetScope(out));
-  if (out.local_watches) out.scope = WithLocalWatches(out.scope);
+  out.scope = ScopeWithSwitches(out.scope, out);
   return EncloseInNamespace({}, out);
 }
 

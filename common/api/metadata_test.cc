@@ -222,7 +222,7 @@ TEST(ListenerOptions, ANamespaceIsDecodedAndItsKindCoversAllOptions) {
   std::set<std::uint64_t> kinds;
   for (const char* query : {"namespace=/a/", "namespace=/b/", "namespace=/a/&watch-start=local",
                             "namespace=/a/&consistency=leased", "namespace=/a/&via=h",
-                            "namespace=/a/&compaction=allow"}) {
+                            "namespace=/a/&compaction=allow", "namespace=/a/&sync=zone"}) {
     EXPECT_TRUE(kinds.insert(parsed(query).namespace_kind).second) << query;
   }
   EXPECT_EQ(parsed("namespace=/a/").namespace_kind, 0x5f2bd54a5d485dc4U)
@@ -237,7 +237,8 @@ TEST(ListenerOptions, ANamespaceIsDecodedAndItsKindCoversAllOptions) {
   EXPECT_EQ(inner, parsed("namespace=/a/&compaction=allow"));
   for (const std::string& bad : std::vector<std::string>{
            "namespace=", "namespace=a&namespace=b", "namespace=%", "watch-start=now", "compaction",
-           "compaction=refuse", "namespace=" + std::string(kNamespaceBytesMax + 1, 'n')}) {
+           "compaction=refuse", "sync", "sync=west",
+           "namespace=" + std::string(kNamespaceBytesMax + 1, 'n')}) {
     EXPECT_EQ(ParseListenerDefault(bad, inner).code(), StatusCode::kInvalidArgument) << bad;
   }
 }

@@ -14,13 +14,17 @@ namespace coppice {
 // requests are linearizable. The registry carries the checksums, but none of the strings.
 struct ListenerDefault : Consistency {
   std::vector<std::string> prefixes{};  // sorted
-  std::uint32_t scope = 0;  // a checksum of the prefixes, `via` and `local_watches`; 0: it has none
+  // A checksum of the prefixes, `via`, `local_watches` and `syncs_in_zone`; 0: it has none.
+  std::uint32_t scope = 0;
   bool local_watches = false;      // watch-start=local
+  bool syncs_in_zone = false;      // sync=zone
   bool allows_compaction = false;  // compaction=allow; it matters only with a namespace
   std::string key_namespace{};     // precedes every key of its clients
-  // With a namespace: a checksum of all options, and this node's URLs with those. Otherwise 0.
+  // With a namespace: a checksum of all options. Otherwise 0.
   std::uint64_t namespace_kind = 0;
+  // With a namespace or sync=zone: this node's URLs with the same options, and its --zone.
   std::vector<std::string> own_urls{};
+  std::string own_zone{};
 
   bool has_namespace() const { return namespace_kind != 0; }
   bool operator==(const ListenerDefault&) const = default;

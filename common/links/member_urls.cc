@@ -16,7 +16,6 @@ namespace coppice::links {
 namespace {
 
 using api::MayBeWeaker;
-using api::Weakness;
 
 struct PublishedUrl {
   NodeId node;
@@ -51,8 +50,7 @@ void KeepSameVia(std::vector<PublishedUrl>& urls, const ListenerDefault& asked) 
 std::vector<PublishedUrl> MatchingUrls(std::vector<PublishedUrl> urls,
                                        const ListenerDefault& wanted) {
   const auto same = [&](const PublishedUrl& each) {
-    return Weakness(each.read_default) == Weakness(wanted) &&
-           each.read_default.scope == wanted.scope;
+    return api::HaveSameOptions(each.read_default, wanted);
   };
   const bool any_same = std::any_of(urls.begin(), urls.end(), same);
   std::erase_if(urls, [&](const PublishedUrl& each) {
@@ -88,18 +86,33 @@ void ChooseNamespaceUrls(const std::vector<const replica::Registration*>& nodes,
   }
 }
 
+// Proxies behind one load balancer publish the same URL, hence the set.
+std::set<std::string_view> UrlsForTier(std::vector<PublishedUrl> urls,
+                                       const ListenerDefault& wanted) {
+  const auto same = [&](const PublishedUrl& each) {
+    return api::HaveSameOptions(each.read_default, wanted);
+  };
+  // The node is not registered yet, or has expired while its zone was cut off. At any other
+  // listener, the client's next sync would take it out of the zone.
+  if (!wanted.own_urls.empty() && std::ranges::none_of(urls, same)) {
+    return {wanted.own_urls.begin(), wanted.own_urls.end()};
+  }
+  std::set<std::string_view> chosen;
+  for (const PublishedUrl& each : MatchingUrls(std::move(urls), wanted)) chosen.insert(each.url);
+  return chosen;
+}
+
 }  // namespace
 
-void ChooseClientUrls(const std::vector<const replica::Registration*>& nodes, NodeRole tier,
+void ChooseClientUrls(std::vector<const replica::Registration*> nodes, NodeRole tier,
                       const ListenerDefault& wanted, etcdserverpb::MemberListResponse& list) {
+  if (wanted.syncs_in_zone) {
+    std::erase_if(nodes, [&](const auto* node) { return node->zone != wanted.own_zone; });
+  }
   if (wanted.has_namespace()) return ChooseNamespaceUrls(nodes, tier, wanted, list);
   const auto of_voters = UrlsOfTier(nodes, NodeRole::kVoter);
-  std::set<std::string_view> of_tier;  // proxies behind one load balancer publish the same URL
-  if (tier != NodeRole::kVoter) {
-    for (const PublishedUrl& each : MatchingUrls(UrlsOfTier(nodes, tier), wanted)) {
-      of_tier.insert(each.url);
-    }
-  }
+  std::set<std::string_view> of_tier;
+  if (tier != NodeRole::kVoter) of_tier = UrlsForTier(UrlsOfTier(nodes, tier), wanted);
   for (etcdserverpb::Member& member : *list.mutable_members()) {
     if (IsUnstarted(member)) continue;
     member.clear_clienturls();

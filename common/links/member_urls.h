@@ -29,9 +29,12 @@ namespace coppice::links {
 // A listener with a namespace lists only the URLs of its tier that have all its options, or else
 // its own. No other listener lists those.
 //
+// With sync=zone, only the nodes of the listener's zone count. If none of them has a URL with the
+// listener's options, it lists its own.
+//
 // A registration that was stored without defaults counts as linearizable if it has a single URL,
 // and otherwise as serializable.
-void ChooseClientUrls(const std::vector<const replica::Registration*>& nodes, NodeRole tier,
+void ChooseClientUrls(std::vector<const replica::Registration*> nodes, NodeRole tier,
                       const ListenerDefault& wanted, etcdserverpb::MemberListResponse& list);
 
 // Leaves each node of `status` the client URLs with the `via` of the listener that was asked, if it

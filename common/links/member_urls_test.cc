@@ -30,6 +30,7 @@ class MemberUrlsTest : public testing::Test {
     replica::Registration& node = nodes_.emplace_back();
     node.id = NodeId(nodes_.size());
     node.role = role;
+    node.zone = zone_;
     node.client_urls = std::move(urls);
     for (const char* query : queries) node.read_defaults.push_back(DefaultOf(query));
     replica::SeparateNamespaces(node);
@@ -47,7 +48,8 @@ class MemberUrlsTest : public testing::Test {
       if (!node.client_urls.empty() || !node.namespace_urls.empty()) member.set_name("voter");
     }
     ListenerDefault wanted = DefaultOf(query);
-    wanted.own_urls = {"own"};
+    if (wanted.has_namespace() || wanted.syncs_in_zone) wanted.own_urls = {"own"};
+    wanted.own_zone = zone_;
     ChooseClientUrls(nodes, tier, wanted, list);
     std::string text;
     for (const etcdserverpb::Member& member : list.members()) {
@@ -58,6 +60,7 @@ class MemberUrlsTest : public testing::Test {
   }
 
   std::deque<replica::Registration> nodes_;
+  std::string zone_;  // of the nodes that are added next, and of the node that is asked
 };
 
 TEST_F(MemberUrlsTest, EachTierListsItsListenersWithTheSameDefaultAndBound) {
@@ -178,6 +181,41 @@ TEST_F(MemberUrlsTest, ClientsKeepTheirKindOfWatchStart) {
   Add(NodeRole::kProxy, {"p2w"}, {"watch-start=local"});
   EXPECT_EQ(Listed(NodeRole::kProxy, ""), "p1 ;");
   EXPECT_EQ(Listed(NodeRole::kProxy, "watch-start=local"), "p1w p2w ;");
+}
+
+TEST_F(MemberUrlsTest, SyncZoneListsTheSameListenersOfItsZone) {
+  const char* const inside = "sync=zone&namespace=a";
+  Add(NodeRole::kVoter, {"v1"}, {""});
+  Add(NodeRole::kProxy, {"nowhere"}, {""});
+  zone_ = "east";
+  Add(NodeRole::kProxy, {"e", "ez", "en"}, {"", "sync=zone", inside});
+  zone_ = "west";
+  Add(NodeRole::kProxy, {"w1", "w1z", "w1n"}, {"", "sync=zone", inside});
+  Add(NodeRole::kProxy, {"w2z", "w2s"}, {"sync=zone", "sync=zone&consistency=serializable"});
+  Add(NodeRole::kLearner, {"lz"}, {"sync=zone"});
+  EXPECT_EQ(Listed(NodeRole::kProxy, "sync=zone"), "w1z w2z ;");
+  EXPECT_EQ(Listed(NodeRole::kProxy, "sync=zone&consistency=serializable"), "w2s ;");
+  EXPECT_EQ(Listed(NodeRole::kProxy, inside), "w1n ;");
+  EXPECT_EQ(Listed(NodeRole::kLearner, "sync=zone"), "lz ;");
+  EXPECT_EQ(Listed(NodeRole::kProxy, ""), "e nowhere w1 ;");
+}
+
+TEST_F(MemberUrlsTest, SyncZoneListsItsOwnUrlsWhileItIsNotRegistered) {
+  zone_ = "east";
+  Add(NodeRole::kVoter, {"v1"}, {""});
+  Add(NodeRole::kProxy, {"ez", "en"}, {"sync=zone", "sync=zone&namespace=a"});
+  zone_ = "west";
+  Add(NodeRole::kProxy, {"w"}, {""});
+  EXPECT_EQ(Listed(NodeRole::kProxy, "sync=zone"), "own ;");
+  EXPECT_EQ(Listed(NodeRole::kProxy, "sync=zone&namespace=a"), "own ;");
+}
+
+TEST(AdvertisedUrls, OwnUrlsHaveTheListenersOptions) {
+  const ListenerDefault zonal = DefaultOf("sync=zone&via=lb");
+  const std::vector<api::ListenUrl> listeners = {
+      {{"h", 1}, {}}, {{"h", 2}, DefaultOf("sync=zone&consistency=leased")}, {{"h", 3}, zonal}};
+  EXPECT_EQ(api::OwnUrlsOf(zonal, {{"lb", 1}, {"h", 1}, {"h", 2}}, listeners, "host"),
+            std::vector<std::string>{"http://lb:1"});
 }
 
 TEST(AdvertisedUrls, MustLeaveNoDoubtAboutTheirNamespace) {

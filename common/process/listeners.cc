@@ -123,7 +123,8 @@ api::Frontend::Options FrontendOptions(const CommonFlags& flags, Runtime& runtim
   for (const api::ListenUrl& url : ListenersOf(flags)) {
     ListenerDefault& listener =
         options.edge.listener_defaults.emplace_back(url.default_consistency);
-    if (!listener.has_namespace()) continue;
+    if (!listener.has_namespace() && !listener.syncs_in_zone) continue;
+    listener.own_zone = flags.zone;
     listener.own_urls =
         api::OwnUrlsOf(listener, flags.advertise_client_urls, flags.listen_client_urls, HostName());
   }

@@ -243,7 +243,7 @@ std::optional<int> ParseFlags(int argc, const char* const* argv, VoterOptions& o
   if (status.ok()) status = CheckRejoin(options, raw);
   if (status.ok()) status = options.attach_flags.Resolve();
   if (!status.ok()) return process::FlagError(status);
-  return process::FinishParsing(line, options.flags, options.listen_peer_urls);
+  return process::FinishParsing(line, options.flags, NodeRole::kVoter, options.listen_peer_urls);
 }
 
 }  // namespace coppice::voter

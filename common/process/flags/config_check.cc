@@ -34,6 +34,22 @@ Status CheckConfinement(std::string_view flag, const std::vector<api::ListenUrl>
                   flag, open->url.ToString()));
 }
 
+Status CheckZoneSync(const CommonFlags& flags, NodeRole role) {
+  if (role != NodeRole::kVoter && !flags.zone.empty()) return OkStatus();
+  for (const auto* listeners : {&flags.listen_client_urls, &flags.listen.client_http_urls,
+                                &flags.listen.proxy_protocol_urls}) {
+    for (const auto& [url, options] : *listeners) {
+      if (!options.syncs_in_zone) continue;
+      return MakeStatus(
+          StatusCode::kInvalidArgument,
+          fmt::format("{}: sync=zone {}, or leave the option out", url.ToString(),
+                      role == NodeRole::kVoter ? "is not for voters; use it on a learner or proxy"
+                                               : "needs a zone; set --zone"));
+    }
+  }
+  return OkStatus();
+}
+
 std::string DescribeListeners(std::string_view kind, const std::vector<api::ListenUrl>& listeners,
                               const TlsFlags& tls) {
   std::string text;
@@ -60,13 +76,14 @@ std::string DescribeEffects(const CommonFlags& flags) {
 
 }  // namespace
 
-std::optional<int> FinishParsing(const CommandLine& line, const CommonFlags& flags,
+std::optional<int> FinishParsing(const CommandLine& line, const CommonFlags& flags, NodeRole role,
                                  const std::vector<api::Url>& listen_peer_urls) {
   const ListenFlags& listen = flags.listen;
   Status status = CheckDistinctListeners(flags, listen_peer_urls);
   status.Update(CheckConfinement("--listen-client-http-urls", listen.client_http_urls, flags));
   status.Update(
       CheckConfinement("--listen-proxy-protocol-urls", listen.proxy_protocol_urls, flags));
+  status.Update(CheckZoneSync(flags, role));
   if (!status.ok()) return FlagError(status);
   if (!line.only_checks()) return std::nullopt;
   std::fputs((line.DescribeSettings() + DescribeEffects(flags)).c_str(), stdout);

@@ -4,6 +4,7 @@
 #include <vector>
 
 #include "common/api/urls.h"
+#include "common/base/node_role.h"
 #include "common/process/flags/command_line.h"
 #include "common/process/flags/flags.h"
 
@@ -13,7 +14,7 @@ namespace coppice::process {
 // returns the exit code if they conflict. With --check-config, it prints the settings and warnings
 // and returns 0. That flag is read nowhere else, so a check and a start validate the same things.
 // Empty: start the server. Thread: main's.
-std::optional<int> FinishParsing(const CommandLine& line, const CommonFlags& flags,
+std::optional<int> FinishParsing(const CommandLine& line, const CommonFlags& flags, NodeRole role,
                                  const std::vector<api::Url>& listen_peer_urls);
 
 }  // namespace coppice::process

@@ -2,12 +2,16 @@
 """Zones in a real cluster: every role publishes its --zone, and the log enters a zone through one learner.
 Learners without a zone form a tree once their upstream feeds too many."""
 
+import os
+import subprocess
 import sys
 import time
 
 import harness
+from cluster import gateway
 from cluster.wait import becomes_true
 from harness import coppicectl
+from support import listeners
 
 ZONES = {"voter": ["--zone=home"], "learner": ["--zone=far"], "proxy": ["--zone=edge"]}
 
@@ -76,6 +80,42 @@ def returns_to_a_restarted_follower():
         assert upstreams() == settled
 
 
+def syncs_within_a_zone():
+    queries = ["sync=zone", "sync=zone&namespace=/a/"]
+    zones = {"l1": "east", "l2": "west", "p1": "east", "p2": "west", "p3": "west"}
+    with harness.coppice(1, 2, 3, started=["v1"]) as cluster:
+        more = listeners.add_listeners(cluster, {"learner": queries, "proxy": queries})
+        command = cluster.command
+        cluster.command = lambda node: [*command(node), f"--zone={zones[node.name]}"]
+        for name in zones:
+            cluster.start(name)
+        cluster.wait_ready(list(zones))
+
+        def lists(address, wanted):
+            def found():
+                members = gateway.call(address, "cluster/member/list", {})["members"]
+                return {url.removeprefix("http://") for member in members for url in member["clientURLs"]}
+
+            assert becomes_true(lambda: found() == wanted), f"{address} lists {found()}, not {wanted}"
+
+        for name, zone in zones.items():
+            tier = [other for other in zones if other[0] == name[0]]
+            lists(cluster.node(name).client, {cluster.node(other).client for other in tier})
+            for place, address in enumerate(more[name]):
+                lists(address, {more[other][place] for other in tier if zones[other] == zone})
+        assert coppicectl(more["p1"][0], "member", "list").count(f", http://{more['p1'][0]}, ") == 1
+
+
+def refuses_to_sync_without_a_zone_or_at_a_voter():
+    upstream = f"--upstream=http://{harness.HOST}:1"
+    for role, flag, remedy in (("voter", "--zone=east", "use it on a learner or proxy"),
+                               ("learner", upstream, "set --zone"), ("proxy", upstream, "set --zone")):
+        done = subprocess.run([os.path.join(harness.BIN_DIR, f"coppice-{role}"), flag, "--check-config", "--name=a",
+                               f"--listen-client-urls=http://{harness.HOST}:2?sync=zone"],
+                              capture_output=True, text=True, timeout=60, check=False)
+        assert done.returncode != 0 and remedy in done.stderr, done
+
+
 def main():
     results = harness.Results()
     with harness.coppice(1, 3, 1, ZONES, started=["v1", "l1", "p1"]) as cluster:
@@ -86,6 +126,8 @@ def main():
         results.case("one learner crosses, and the next takes over", relays_and_takes_over, cluster)
     results.case("learners without a zone form a tree", forms_a_tree_without_zones)
     results.case("learners return to a restarted follower", returns_to_a_restarted_follower)
+    results.case("sync=zone keeps clients in their zone", syncs_within_a_zone)
+    results.case("sync=zone needs a learner or proxy with a zone", refuses_to_sync_without_a_zone_or_at_a_voter)
     return results.close()
 
 

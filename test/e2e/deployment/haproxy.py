@@ -4,6 +4,7 @@ and watches through HAProxy while nodes are drained and killed, and a node that 
 
   test/e2e/deployment/haproxy.py             all cases, with a short connection age
   test/e2e/deployment/haproxy.py age         only those of the connection age and the PROXY protocol
+  test/e2e/deployment/haproxy.py region      only the configuration for a cut-off region, from learners.md
   test/e2e/deployment/haproxy.py measure     how a third proxy gets its share at the documented age; takes five minutes
 """
 
@@ -20,11 +21,14 @@ import tempfile
 import time
 import types
 
+import grpc
+
 import harness
 from cluster.certificates import Authority
 from cluster.metrics import Scrape
 from harness import etcdctl
-from support import commands, lost_backend, network
+from support import auth_cluster, commands, lost_backend, network
+from support.auth_client import Client, password_of
 from support.balancer import HaProxy, recipes, with_addresses
 from support.docs_pages import Page
 from support.etcdctl_load import BACK_S, WRITERS, Clients, requests
@@ -188,10 +192,45 @@ def concurrent_large_puts(recipe):
         assert "failed" not in counts, counts
 
 
+def a_cut_off_region_stays_readable():
+    """The balancer has a proxy and a learner, and their only voter hangs."""
+    text, = Page("docs/operating/learners.md").code("haproxy")
+    port = harness.free_port()
+    with auth_cluster.running(auth_cluster.Coppice, voters=1, certificates=True) as cluster:
+        text = text.replace("bind :2379", f"bind {harness.HOST}:{port}").replace(" port 2381", "") + "\n"
+        for address, node in (("10.0.2.1:2379", cluster.node("p1")), ("10.0.2.2:2379", cluster.node("l1"))):
+            text = text.replace(address, f"{node.client} port {node.metrics.split(':')[1]}")
+        cluster.client("v1").add_user("app", "READ", b"/app/")
+        cluster.client("v1").put(b"/app/key", b"known")
+        with HaProxy(text, port) as balancer:
+            cluster.enable()
+            token = cluster.login("p1", "app").token
+            cluster.client("l1", token).get(b"/app/key")
+            cluster.signal("v1", signal.SIGSTOP)
+            try:
+                harness.eventually(lambda: all(cluster.not_ready(name) for name in ("p1", "l1")))
+                harness.eventually(lambda: balancer.says("p1", "DOWN") and balancer.says("p2", "DOWN"))
+                for _ in range(2):  # one connection to each
+                    with grpc.insecure_channel(balancer.endpoint, auth_cluster.CHANNEL_OPTIONS) as channel:
+                        assert Client(channel, token).get(b"/app/key", serializable=True) == b"known"
+                certified = Client(cluster.channel("p1", "app"))
+                assert certified.get(b"/app/key", serializable=True) == b"known"
+                assert "permission denied" in certified.status("Range", key=b"/other", serializable=True)[1]
+                login = harness.coppicectl.run(balancer.endpoint, f"--user=app:{password_of('app')}", "get", "/app/key",
+                                               "--consistency=serializable", "--command-timeout=1s")
+                assert "A login needs a quorum" in login.stderr, login
+            finally:
+                cluster.signal("v1", signal.SIGCONT)
+
+
 def main():
-    if sys.argv[1:] not in ([], ["age"], ["measure"]):
+    if sys.argv[1:] not in ([], ["age"], ["measure"], ["region"]):
         sys.exit(__doc__)
     results = harness.Results()
+    if sys.argv[1:] in ([], ["region"]):
+        results.case("a cut-off region stays readable", a_cut_off_region_stays_readable)
+    if sys.argv[1:] == ["region"]:
+        return results.close()
     (tcp, http), delay = recipes()
     age_cases(results, tcp)
     if sys.argv[1:]:
