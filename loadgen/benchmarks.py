@@ -156,7 +156,7 @@ def parse() -> tuple[argparse.Namespace, Plan]:
     what("--update", type=names_of, metavar="NAME[,NAME]", help="like --redo, for another commit or machine")
     what("--resume", action="store_true", help="measure the saved run's missing and failed rows, with its plan")
     what("--redraw", action="store_true", help="write the pages from the saved run, without measuring")
-    what("--fleet", action="store_true", help="measure only the fleet's section, which takes three minutes")
+    what("--fleet", action="store_true", help="measure only the fleet's section, which takes four minutes")
     add("--out", type=Path, metavar="DIR", help="write below this folder, in the checkout's layout")
     add("--quick", action="store_true", help="tiny sizes, to test the setup")
     add("--against", metavar="BIN_DIR", help="compare with these Coppice programs, not etcd")

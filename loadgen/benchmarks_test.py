@@ -111,6 +111,12 @@ class Fleet(unittest.TestCase):
                          ["Plain, shared password", "etcd 3.7.1", "33 of 100", "500", "2,000", "1.5", "7",
                           "n/a", "n/a"])
 
+    def test_the_lists_after_a_compaction_are_shown_only_if_they_were_measured(self):
+        self.assertEqual(fleet_section.quiet_part({"peer": "etcd 3.7.1"}), [])
+        found = {"system": "etcd", "agents": 1000, "compact": {"moves": 1000, "relists": 2000, "back_s": 1.5}}
+        self.assertIn("| etcd 3.7.1 | 1,000 of 1,000 | 2,000 | 1.5 |",
+                      fleet_section.quiet_part({"peer": "etcd 3.7.1", "quiet": [found]})[1])
+
 
 class EtcdBenchmark(unittest.TestCase):
     REPORT = "  Requests/sec:\t4872.5\n  50% in 0.1250 secs.\n  99% in 0.5000 secs.\n  99.9% in 1.1182 secs.\n"

@@ -2,6 +2,7 @@
 """Rehearses failures under a fleet of agents, on a cluster that it starts on this machine.
 
 It kills a proxy, restarts the others in turn, and kills the leader. For etcd, the members take the proxies' place.
+With --steps compact, all agents start at one proxy, which is killed after lease churn and a compaction.
 It exits with status 1 if a lease was lost or overdue, a watch had a fault, or the agents did not come back.
 
 COPPICE_BIN_DIR names Coppice's programs, and COPPICE_ETCD etcd's.
@@ -43,7 +44,8 @@ def parse() -> argparse.Namespace:
     add("--systems", type=some_of(sites.SYSTEMS), default=["coppice"], help="coppice (the default), etcd, or both")
     add("--kinds", type=kinds, default=["plain"],
         help="one or more of plain (the default), ecdsa, rsa, mutual and password, or pairs such as rsa+password")
-    add("--steps", type=some_of(steps.STEPS), default=steps.STEPS, help="some of kill,restart,leader; default all")
+    add("--steps", type=some_of((*steps.STEPS, steps.COMPACT)), default=steps.STEPS,
+        help="some of kill,restart,leader (default all), or compact")
     for flag, default, text in (
             ("agents", Plan.agents, "in all"), ("ttl", Plan.ttl_s, "of the leases, in seconds"),
             ("start-rate", Plan.start_rate, "agents per second"),
@@ -53,7 +55,8 @@ def parse() -> argparse.Namespace:
             ("idle", Plan.idle_s, "seconds in which the idle CPU is measured"),
             ("patience", Plan.patience_s, "seconds to wait for the agents in each step")):
         add(f"--{flag}", type=int, default=default, metavar="N", help=f"{text}; default {default}")
-    add("--rate", type=float, help=f"writes of the configuration per second; default 1, or {EVENTS_PER_S:,} / agents")
+    add("--rate", type=float,
+        help=f"writes of the configuration per second; default 1, or {EVENTS_PER_S:,} / agents, or 0 with compact")
     for role in ("voter", "learner", "proxy"):
         add(f"--{role}-flag", action="append", default=[], metavar="FLAG", help=f"a further flag of each {role}")
     add("--json", type=Path, metavar="FILE", help="write the figures here too")
@@ -64,11 +67,15 @@ def parse() -> argparse.Namespace:
         parser.error("numbers must be positive")
     if args.voters < 3 or args.proxies < 2:
         parser.error("to survive the steps, a cluster needs three voters and two proxies")
+    if steps.COMPACT in args.steps:
+        if len(args.steps) > 1:
+            parser.error("the step compact runs alone")
+        args.rate = args.rate or 0
     files = resource.getrlimit(resource.RLIMIT_NOFILE)[1]
     for system in args.systems:
-        left = (args.voters if system == "etcd" else args.proxies) - 1
+        left = 1 if steps.COMPACT in args.steps else (args.voters if system == "etcd" else args.proxies) - 1
         if args.agents > left * (files - min(files // 8, 512)):
-            parser.error(f"{args.agents:,} agents do not fit on the {left} servers that remain after a failure, "
+            parser.error(f"{args.agents:,} agents do not fit on {left} of the servers, as these steps require, "
                          f"because the limit of open files is {files:,} (ulimit -Hn)")
     return args
 

@@ -34,7 +34,7 @@ const std::vector<Effect>& Effects() {
         "--cpu-of", "--json", "--quiet"},
        [](const Options&) { return true; },
        ""},
-      {{"--agents", "--first-agent", "--group-size", "--start-rate", "--ttl"},
+      {{"--agents", "--first-agent", "--group-size", "--same-target", "--start-rate", "--ttl"},
        IsFleet,
        "only fleet uses it"},
       {{"--connections", "--streams", "--warmup", "--preload", "--distribution", "--consistency",

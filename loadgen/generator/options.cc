@@ -66,6 +66,7 @@ fleet (10 --keys are its configuration, which is written at --rate 1)
   --first-agent N          0; several generators share a fleet, and the one with agent 0 publishes
   --group-size N           10 agents watch each other's keys
   --ttl D                  of the leases: 30s
+  --same-target            all agents start at the first target, so that its failure moves all
 what comes out
   --cpu-of NAME=PID[+PID][,NAME=...]  CPU of processes, in tiers
   --json FILE              the result; `coppice-loadgen report FILE...` prints it again;
@@ -288,6 +289,7 @@ const std::map<std::string_view, bool Options::*>& Flags() {
       {"--preload", &Options::preload},
       {"--quiet", &Options::quiet},
       {"--await-start", &Options::await_start},
+      {"--same-target", &Options::same_target},
       {"--histograms", &Options::histograms}};
   return kFlags;
 }

@@ -123,6 +123,7 @@ struct Options {
   std::size_t first_agent = 0;
   std::size_t group_size = 10;
   Micros ttl = 30 * kSecond;
+  bool same_target = false;  // all agents start at the first target
   double start_rate = 1000;  // agents per second
 
   std::vector<CpuGroup> cpu_of;

@@ -393,9 +393,9 @@ std::string FleetStatusJson(std::string_view state, const RunResult& result) {
   for (const auto& error : result.errors) errors += (errors.empty() ? "" : ", ") + ErrorJson(error);
   return fmt::format(
       "{{{}, \"moves\": {}, \"lost\": {}, \"overdue\": {}, \"gaps\": {}, \"repeats\": {}, "
-      "\"errors\": [{}]{}}}",
+      "\"relists\": {}, \"errors\": [{}]{}}}",
       state, result.reconnects, result.fleet.lost, result.fleet.overdue, result.watch.gaps,
-      result.watch.repeats, errors, HistogramJson(result.watch.latency));
+      result.watch.repeats, result.fleet.relists, errors, HistogramJson(result.watch.latency));
 }
 
 StatusOr<std::string> TableOf(const std::string& json) {

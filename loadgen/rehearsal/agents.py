@@ -22,6 +22,7 @@ from .sites import PREFIX, Site
 
 LOADGEN = (os.path.join(BIN, "coppice-loadgen"), "run", "fleet", "--quiet")
 FAULTS = ("lost", "overdue", "gaps", "repeats")
+COUNTS = ("moves", "relists", *FAULTS)
 FILES_SHARE = 0.85  # of a process's limit; connections that are closing take some of the rest
 PROGRESS_EVERY_S = 10
 
@@ -38,6 +39,7 @@ class Plan:
     idle_s: float = 3
     patience_s: float = 120  # for all agents to come back
     program: Sequence[str] = LOADGEN
+    prefix: str = PREFIX
 
     def shares(self) -> list[range]:
         """Returns the agents of each process."""
@@ -50,7 +52,7 @@ class Status:
     """Status is the sum of the processes' replies to `status`. Its counts are since the start."""
 
     def __init__(self, replies: Sequence[Json]) -> None:
-        self.counts = {name: sum(reply[name] for reply in replies) for name in ("agents", "up", "moves", *FAULTS)}
+        self.counts = {name: sum(reply[name] for reply in replies) for name in ("agents", "up", *COUNTS)}
         self.all_up: bool = self.counts["up"] == self.counts["agents"]
         self.checking = any(reply["checking"] for reply in replies)
         self.up_since_s = max(reply["up_since_us"] for reply in replies) / 1e6  # by the wall clock
@@ -140,12 +142,13 @@ class Agents:
 def agents_of(site: Site, plan: Plan) -> Iterator[Agents]:
     """Runs the processes, whose agents wait for `start`."""
     shares = plan.shares()
-    common = [*plan.program, f"--target={','.join(site.fronts.values())}", *site.client_flags, f"--prefix={PREFIX}",
-              f"--ttl={plan.ttl_s}s", f"--start-rate={max(1, plan.start_rate / len(shares))}", f"--rate={plan.rate}",
-              "--duration=24h", "--await-start"]
+    common = [*plan.program, f"--target={','.join(site.fronts.values())}", *site.client_flags, f"--ttl={plan.ttl_s}s",
+              f"--prefix={plan.prefix}", f"--start-rate={max(1, plan.start_rate / len(shares))}",
+              f"--rate={plan.rate}", "--duration=24h", "--await-start"]
+    name = plan.prefix.replace("/", "-")
     with contextlib.ExitStack() as stack:
         processes = [Process(stack, [*common, f"--first-agent={share.start}", f"--agents={len(share)}"],
-                             Path(site.folder, f"agents-{share.start}.log")) for share in shares]
+                             Path(site.folder, f"{name}{share.start}.log")) for share in shares]
         for process in processes:
             process.read(b"ready")
         yield Agents(plan, processes)

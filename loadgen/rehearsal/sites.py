@@ -67,6 +67,7 @@ class Site(abc.ABC):
         self.fronts = dict(fronts)  # the client address of each
         authority = kind.authority(folder)
         self.client_flags: list[str] = authority.client_flags() if authority else []
+        self.admin_flags: list[str] = []  # root's, once authentication is on
 
     @abc.abstractmethod
     def pids(self) -> dict[str, int]:
@@ -92,15 +93,29 @@ class Site(abc.ABC):
         return {name: float(proc_field(f"/proc/{pid}/status", "RssAnon").split()[0])
                 for name, pid in self.pids().items()}
 
+    def ctl(self, *words: str, front: str = "") -> Any:
+        """Runs coppicectl as an agent's user, at the first front by default. Returns its JSON."""
+        address = self.fronts[front] if front else next(iter(self.fronts.values()))
+        return Tool(os.path.join(BIN, "coppicectl"), self.client_flags).json(address, *words)
+
+    def compact(self) -> None:
+        """Compacts all history but a last write outside the agents' keys, and waits until every front knows."""
+        revision = self.ctl("put", f"{PREFIX}compacted", "")["header"]["revision"]
+        Tool(os.path.join(BIN, "coppicectl"), self.admin_flags or self.client_flags)(
+            next(iter(self.fronts.values())), "compaction", "--physical", "--command-timeout=60s", str(revision))
+        for front in self.fronts:
+            self.ctl("get", f"{PREFIX}compacted", front=front)
+
     def enable_auth(self) -> None:
         """Adds root and the agents' user, enables authentication, and adds that user to `client_flags`."""
         tool, address = Tool(os.path.join(BIN, "coppicectl"), self.client_flags), next(iter(self.fronts.values()))
-        agent = f"agent:{secrets.token_hex(12)}"
+        agent, root = (f"{name}:{secrets.token_hex(12)}" for name in ("agent", "root"))
         # A new cluster refuses this until it has agreed on its version.
         eventually(lambda: tool.run(address, "role", "add", "agent").returncode == 0)
         for command in (f"role grant-permission agent --prefix readwrite {PREFIX}", f"user add {agent}",
-                        "user grant-role agent agent", f"user add root:{secrets.token_hex(12)}", "auth enable"):
+                        "user grant-role agent agent", f"user add {root}", "auth enable"):
             tool(address, *command.split())
+        self.admin_flags = [*self.client_flags, f"--user={root}"]
         self.client_flags = [*self.client_flags, f"--user={agent}"]
 
 

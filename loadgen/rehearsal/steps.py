@@ -1,19 +1,23 @@
 """The steps of a rehearsal. Each ends with a check of every agent, and gives one row of figures."""
 
 import collections
+import dataclasses
 import time
 from collections.abc import Callable, Iterator, Mapping, Sequence
 
+from cluster.wait import eventually
 from measure.rounds import Json
 from measure.tables import number, table
 
-from .agents import FAULTS, Agents, Plan, Status, agents_of
-from .sites import Site
+from .agents import COUNTS, Agents, Plan, Status, agents_of
+from .sites import PREFIX, Site
 
 STEPS = ("kill", "restart", "leader")
-COLUMNS = {"moves": "Moves", "back_s": "All back, s", "cpu_us": "CPU per move, µs", "p50_ms": "Events p50, ms",
-           "p99_ms": "p99, ms", "max_ms": "Max, ms", "lost": "Lost leases", "overdue": "Overdue", "gaps": "Gaps",
-           "repeats": "Repeats"}
+COMPACT = "compact"  # a step that runs alone, because all agents start at one server
+COLUMNS = {"moves": "Moves", "relists": "Lists", "back_s": "All back, s", "cpu_us": "CPU per move, µs",
+           "p50_ms": "Events p50, ms", "p99_ms": "p99, ms", "max_ms": "Max, ms", "lost": "Lost leases",
+           "overdue": "Overdue", "gaps": "Gaps", "repeats": "Repeats"}
+CHURN_SHARE, CHURN_TTL_S = 10, 2  # one short-lived agent for this many of the fleet
 
 
 def lateness(late_us: Mapping[int, int]) -> Json:
@@ -44,7 +48,7 @@ class Rehearsal:
         self.killed = ""
 
     def row(self, step: str, status: Status, **figures: float) -> Json:
-        counts = {name: status.counts[name] - self.counted[name] for name in ("moves", *FAULTS)}
+        counts = {name: status.counts[name] - self.counted[name] for name in COUNTS}
         late_us, self.late_us = status.late_us - self.late_us, status.late_us
         self.counted.update(counts)
         return {"step": step, **counts, **lateness(late_us), **figures}
@@ -65,8 +69,8 @@ class Rehearsal:
                         agent_kib=sum(memory.values()) / plan.agents,
                         front_kib=sum(memory[name] for name in site.fronts) / plan.agents)
 
-    def disturb(self, step: str, name: str, gracefully: bool) -> Json:
-        """Ends a process, and writes the configuration while its agents move."""
+    def disturb(self, step: str, name: str, gracefully: bool, notes: bool = False) -> Json:
+        """Ends a process, and writes the configuration while its agents move. `notes`: and then in every group."""
         site, agents = self.site, self.agents
         index = list(site.fronts).index(name) if name in site.fronts else None
         cpu_s, began = site.cpu_s(), time.time()
@@ -75,12 +79,29 @@ class Rehearsal:
         moved = agents.wait_for(f"the agents after '{step}'",
                                 lambda status: status.all_up and not (index is not None and status.at[index]))
         used_s = sum(growth(cpu_s, site.cpu_s()).values()) - self.idle_cores * (time.time() - began)
+        if notes:
+            agents.send("note")
         checked = agents.check()
         # If no agent lost a stream, only the check shows that the cluster serves them again.
         back = checked.up_since_s if checked.up_since_s > began and step != "kill the leader" else time.time()
         moves = moved.counts["moves"] - self.counted["moves"]
         cost = {"cpu_us": 1e6 * used_s / moves} if moves and used_s > 0 else {}
         return self.row(step, checked, back_s=back - began, **cost)
+
+    def churn(self) -> None:
+        """Starts a second fleet under another prefix, kills it, and waits until its leases have expired."""
+        plan = Plan(max(1, self.agents.plan.agents // CHURN_SHARE), CHURN_TTL_S, rate=0, prefix=f"{PREFIX}churn/")
+        with agents_of(self.site, plan) as passing:
+            passing.start()
+        eventually(lambda: not self.site.ctl("get", "--prefix", "--limit=1", f"{plan.prefix}groups/").get("kvs"),
+                   self.agents.plan.patience_s, 0.2)
+
+    def compact(self) -> Iterator[Json]:
+        name = next(iter(self.site.fronts))
+        self.churn()
+        self.site.compact()
+        yield self.disturb(f"compact, kill {name}", name, gracefully=False, notes=True)
+        self.site.start(name)
 
     def kill(self) -> Iterator[Json]:
         leader = self.site.leader()
@@ -99,11 +120,16 @@ class Rehearsal:
 
 
 def rehearse(site: Site, plan: Plan, steps: Sequence[str], on_row: Callable[[Json], object]) -> list[str]:
-    """Runs the steps in the order of STEPS. Returns the failures that the agents report at the end."""
+    """Runs COMPACT, or the steps in the order of STEPS. Returns the failures that the agents report at the end."""
+    if COMPACT in steps:
+        leader = site.leader()  # it goes last, so that it is not killed
+        site.fronts = dict(sorted(site.fronts.items(), key=lambda front: front[0] == leader))
+        plan = dataclasses.replace(plan, program=(*plan.program, "--same-target"))
     with agents_of(site, plan) as agents:
         rehearsal = Rehearsal(site, agents)
         on_row(rehearsal.start())
-        for step, rows in zip(STEPS, (rehearsal.kill, rehearsal.restart, rehearsal.leader)):
+        for step, rows in zip((COMPACT, *STEPS),
+                              (rehearsal.compact, rehearsal.kill, rehearsal.restart, rehearsal.leader)):
             for row in rows() if step in steps else ():
                 on_row(row)
         return agents.end()

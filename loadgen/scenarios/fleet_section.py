@@ -14,6 +14,10 @@ KINDS = ("plain", "ecdsa", "rsa", "mutual", "password")
 AGENTS, QUICK_AGENTS = 2400, 60
 HASHED_SHARE = 30  # etcd hashes a password for every login, so it gets this many times fewer agents that log in
 TTL_S = 15
+QUIET_AGENTS, QUIET_TTL_S = 10_000, 60
+QUIET = ("In the next table, all agents start at one server, and their prefixes stay unchanged while other leases come "
+         "and go. The history is compacted, and that server is killed. An agent lists a prefix again if its watch is "
+         "canceled as compacted. Each prefix is then written, and every agent must see that.")
 NOT_MEASURED = "This section has no saved run. `loadgen/benchmarks.py --fleet` measures it."
 METHOD = """\
 - **CPU** is that of all servers together. A move is a connection, its logins, a renewal and two resumed watches.
@@ -39,9 +43,19 @@ def sample(system: str, kind: str, agents: int, idle_s: float) -> Json:
     return {"system": system, "kind": kind, "agents": agents, "start": start, "kill": kill}
 
 
+def quiet_sample(system: str, agents: int) -> Json:
+    rows: list[Json] = []
+    with sites.site_of(system, sites.Layout(), sites.Kind()) as site:
+        failures = steps.rehearse(site, Plan(agents, QUIET_TTL_S, rate=0, idle_s=0.2), [steps.COMPACT], rows.append)
+    progress(f"{system}: {steps.describe(rows[-1])}")
+    if failures:
+        raise RuntimeError(failures[0])
+    return {"system": system, "agents": agents, "compact": rows[-1]}
+
+
 def measure(quick: bool) -> Json:
     run: Json = {**results.provenance(), "peer": f"etcd {etcd.version_of(etcd.find())}", "ttl_s": TTL_S,
-                 "agents": QUICK_AGENTS if quick else AGENTS, "samples": [], "failures": []}
+                 "agents": QUICK_AGENTS if quick else AGENTS, "samples": [], "quiet": [], "failures": []}
     for kind in KINDS:
         for system in sites.SYSTEMS:
             agents = max(6, run["agents"] // HASHED_SHARE) if (system, kind) == ("etcd", "password") else run["agents"]
@@ -49,13 +63,30 @@ def measure(quick: bool) -> Json:
                 run["samples"].append(sample(system, kind, agents, 0.2 if quick else Plan.idle_s))
             except FAILURES as error:
                 run["failures"].append(failure(f"{system}, {kind}", error))
+    for system in sites.SYSTEMS:
+        try:
+            run["quiet"].append(quiet_sample(system, QUICK_AGENTS if quick else QUIET_AGENTS))
+        except FAILURES as error:
+            run["failures"].append(failure(f"{system}, after a compaction", error))
     return run
+
+
+def system_of(run: Json, found: Json) -> str:
+    return "Coppice" if found["system"] == "coppice" else str(run["peer"])
+
+
+def quiet_part(run: Json) -> list[str]:
+    """Returns the paragraphs about a move after a compaction, or none if the run has not measured it."""
+    lines = [[system_of(run, found), f"{found['compact']['moves']:,} of {found['agents']:,}",
+              f"{found['compact']['relists']:,}", number(found["compact"]["back_s"], 2)]
+             for found in run.get("quiet", ())]
+    return [QUIET, table(["System", "Moved", "Lists after the move", "All back, s"], lines)] if lines else []
 
 
 def line(run: Json, found: Json) -> list[str]:
     start, kill = found["start"], found["kill"]
     cpu_us = kill.get("cpu_us")
-    return [sites.Kind.parse(found["kind"]).label(), "Coppice" if found["system"] == "coppice" else run["peer"],
+    return [sites.Kind.parse(found["kind"]).label(), system_of(run, found),
             f"{kill['moves']:,} of {found['agents']:,}", number(cpu_us, 2), number(cpu_us and 1e6 / cpu_us, 2),
             number(kill["back_s"], 2), f"{sum(row[name] for row in (start, kill) for name in ('lost', 'overdue')):,}",
             *(number(value, 2) if found["agents"] == run["agents"] else "n/a"
@@ -72,4 +103,4 @@ def text(saved: Path) -> str:
     smoke = ["**This is a smoke run at a reduced size. Its figures mean nothing.**"] if run["agents"] < AGENTS else []
     return "\n\n".join([*smoke, table(head, [line(run, found) for found in run["samples"]]),
                         *(f"**Failed:** {failed}" for failed in run["failures"]), METHOD.format(**run),
-                        results.describe(run)])
+                        *quiet_part(run), results.describe(run)])

@@ -23,7 +23,7 @@ bool LogsIn(const Options& options) {
 Agent::Agent(Fleet& fleet, std::size_t number)
     : fleet_(fleet),
       number_(number),
-      redial_(fleet.options.targets.size(), number),
+      redial_(fleet.options.targets.size(), fleet.options.same_target ? 0 : number),
       lease_lane_{Login([this](const auto& token) { OnLogin(lease_lane_, token); })},
       watch_lane_{Login([this](const auto& token) { OnLogin(watch_lane_, token); })},
       watches_{Watch{PrefixView(fleet.options.keys)}, Watch{PrefixView(fleet.options.group_size)}} {

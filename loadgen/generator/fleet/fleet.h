@@ -38,7 +38,7 @@ struct Fleet {
   RunResult result;
 };
 
-// A fleet's keys are PREFIXconfig/N and PREFIXgroups/GROUP/MEMBER.
+// A fleet's keys are PREFIXconfig/N, PREFIXgroups/GROUP/MEMBER and PREFIXgroups/GROUP/note.
 std::string ConfigPrefix(const Options& options);
 std::string GroupPrefix(const Options& options, std::size_t agent);
 // Returns the number after a key's last slash, or SIZE_MAX.

@@ -116,9 +116,11 @@ class FleetRun {
   void OnLine(std::string_view line) {
     if (line == "status") return PrintStatus();
     if (line == "publish") return publisher_.PublishNow();
+    if (line == "note") return publisher_.PublishToGroups();
     if (line == "check") return BeginCheck();
     if (line == "end") return End();
-    fmt::print(stderr, "unknown command '{}'; there are status, publish, check, end and stop\n",
+    fmt::print(stderr,
+               "unknown command '{}'; there are status, publish, note, check, end and stop\n",
                line);
   }
 
@@ -156,6 +158,7 @@ class FleetRun {
     const Agent& agent = agents_[index];
     const std::optional<Revision> latest = publisher_.latest();
     if (!latest || agent.config().revision() < *latest) return false;
+    if (agent.group().revision() < publisher_.NoteOf(options_.first_agent + index)) return false;
     const std::size_t size = options_.group_size;
     const std::size_t first = (options_.first_agent + index) / size * size;
     const std::size_t end = std::min(first + size, options_.first_agent + options_.agents);

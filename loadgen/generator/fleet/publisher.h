@@ -2,6 +2,8 @@
 
 #include <cstdint>
 #include <optional>
+#include <string>
+#include <vector>
 
 #include "loadgen/generator/channel.h"
 #include "loadgen/generator/fleet/fleet.h"
@@ -18,8 +20,12 @@ class Publisher final : public rpc::ClientConnection::Observer {
   // Sends the next request if one is due.
   void Tick();
   // Whether a write other than those at --rate is still to be made.
-  bool pending() const { return unwritten_ > 0; }
+  bool pending() const { return unwritten_ > 0 || groups_unwritten_ > 0; }
   void PublishNow();
+  // Writes the key `note` in each group that has an agent of this process.
+  void PublishToGroups();
+  // The revision of the last such write in the agent's group, or 0.
+  Revision NoteOf(std::size_t agent) const;
 
   // Starts a linearizable read of key 0, after any pending writes.
   void ReadLatest();
@@ -30,14 +36,16 @@ class Publisher final : public rpc::ClientConnection::Observer {
   void OnFinish(std::uint64_t tag, const Status& status) override;
 
  private:
-  void Put(std::uint64_t tag);
+  void Put(std::uint64_t tag, const std::string& key);
 
   Fleet& fleet_;
   const bool writes_;
   Options options_;  // the channel's
   Channel channel_;
-  std::uint64_t unwritten_;  // the keys below this number
-  std::uint64_t read_ = 0;   // the tag of the latest read
+  std::uint64_t unwritten_;      // the keys below this number
+  std::vector<Revision> notes_;  // by group, from the first of this process on
+  std::size_t groups_unwritten_ = 0;
+  std::uint64_t read_ = 0;  // the tag of the latest read
   std::optional<Revision> latest_ = 0;
   Revision replied_ = 0;
   bool busy_ = false;

@@ -96,6 +96,7 @@ def the_fleet_is_measured_without_touching_other_sections(out):
     page = (out / "docs/benchmarks.md").read_text()
     assert others(out) == others(ROOT) and saved(out) == saved(ROOT)
     assert page.count("| Coppice | 20 of 60 |") == 5 and page.count("| Plain, shared password |") == 2, page
+    assert "| Coppice | 60 of 60 | 0 |" in page and "| 60 of 60 | 120 |" in page, page
 
 
 def a_failed_setup_is_recorded_and_the_run_goes_on(out):

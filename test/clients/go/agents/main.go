@@ -146,7 +146,7 @@ func (f *fleet) printStatus() {
 	}
 	json.NewEncoder(os.Stdout).Encode(map[string]any{
 		"agents": len(f.agents), "up": f.up.Load(), "up_since_us": 0, "checking": f.checks.Load() > 0,
-		"at": make([]int, strings.Count(*targets, ",")+1), "moves": 0, "lost": f.lost.Load(), "overdue": 0,
+		"at": make([]int, strings.Count(*targets, ",")+1), "moves": 0, "lost": f.lost.Load(), "overdue": 0, "relists": 0,
 		"gaps": f.gaps.Load(), "repeats": f.repeats.Load(), "errors": errors, "histogram_us": histogram})
 }
 
