@@ -29,6 +29,7 @@ def quiet_watches_resume_after_a_compaction(site):
     failures = steps.rehearse(site, Plan(55, 60, rate=0, processes=2, idle_s=0.1), [steps.COMPACT], rows.append)
     assert not failures and not any(row[name] for row in rows for name in FAULTS), (failures, rows)
     assert (rows[1]["moves"], rows[1]["relists"]) == (55, 0), rows
+    assert all(site.ctl("get", f"{sites.PREFIX}groups/{group}/note").get("kvs") for group in range(6))
 
 
 def a_revoked_lease_is_reported_and_watches_that_missed_a_change_list_again(site):
