@@ -10,6 +10,7 @@
 
 #include "common/base/check.h"
 #include "common/base/coding.h"
+#include "common/compat/url_fragments.h"
 #include "common/mvcc/stamps/stamp_row.h"
 #include "common/mvcc/store.h"
 #include "common/replica/read_lease/prefixes.h"
@@ -102,6 +103,9 @@ Registration ReadNode(Input& input) {
   for (std::size_t n = input.Byte() % 20; n > 0; --n) r.client_urls.emplace_back(input.Bytes(4));
   for (std::size_t n = input.Byte() % 3; n > 0; --n) r.peer_urls.emplace_back(input.Chunk());
   r.metrics_url = input.Bytes(3);
+  if (input.Flag()) r.zone = input.Bytes(1);
+  if (input.Flag()) r.read_defaults.emplace_back().scope = input.Byte();
+  if (input.Flag()) r.namespace_urls.push_back({input.Byte(), std::string(input.Chunk())});
   r.parent = NodeId(input.Byte());
   r.boot = input.Number<std::int64_t>();
   if (input.Flag()) r.ttl = input.Number<std::int64_t>();
@@ -160,6 +164,8 @@ void CheckDecoders(std::string_view bytes) {
   CheckStable<NodeState>(bytes, replica::DecodeNodeState, replica::EncodeNodeState);
   CheckStable<replica::RegistryFollow>(bytes, replica::DecodeRegistryFollow,
                                        replica::EncodeRegistryFollow);
+  CheckStable<replica::ClusterVersion>(bytes, replica::DecodeClusterVersion,
+                                       replica::EncodeClusterVersion);
   CheckStable<replica::VersionDelta>(bytes, replica::DecodeVersionDelta,
                                      replica::EncodeVersionDelta);
   CheckStable<ui::Sample>(bytes, ui::DecodeSample, ui::EncodeSample);
@@ -199,6 +205,7 @@ class World {
         return;
       case 5:
         keeper_.Confirmed(now_);
+        keeper_.SetClusterVersion(now_, input.Flag() ? kOwnVersion : kPreviousVersion, proposals_);
         keeper_.Expire(now_, proposals_);
         COPPICE_CHECK(keeper_.NextDeadline() > 0 || !keeper_.leading());
         return Propose();
@@ -235,7 +242,8 @@ class World {
     renewer_.Received(now_, bundle);
     const RenewBundle relayed = renewer_.Take(now_);
     RenewBundle received;
-    COPPICE_CHECK(DecodeRenewBundle(EncodeRenewBundle(relayed), received));
+    COPPICE_CHECK(
+        DecodeRenewBundle(compat::EncodeRenewBundleFor(kPreviousVersion, relayed), received));
     for (const Renewal& renewal : received.renewals) COPPICE_CHECK(renewal.age >= 0);
     keeper_.Received(now_, bundle, proposals_);
     keeper_.Received(now_, received, proposals_);
@@ -297,7 +305,10 @@ std::vector<std::string> Seeds() {
   const std::string joined = EncodeRegistryChange(RegistryJoin{Sample(1, "l1")});
   RenewBundle bundle;
   bundle.renewals = {{NodeId(1), 100, 5}, {NodeId(2), 7, 0}};
-  bundle.joins = {Sample(3, "l3")};
+  bundle.joins = {Sample(3, "l3"), Sample(4, "l4")};
+  bundle.joins[0].metrics_url += "#namespaces=z=http://h:2,10:3#scopes=7#reads=1:5#zone=a";
+  bundle.joins[1].read_defaults.resize(1);
+  bundle.joins[1].namespace_urls = {{35, "http://h:2"}};
   Registry registry;
   std::vector<mvcc::MetaWrite> writes;
   registry.Apply(Index(1), joined, writes);
@@ -322,6 +333,7 @@ std::vector<std::string> Seeds() {
       odd + replica::RegistryChanges{0, 1, registry.Contents().fields, true}.Frame(),
       odd + replica::EncodeRegistryFollow({7, false, true, "p1"}),
       odd + replica::EncodeVersionDelta({{NodeId(1), replica::NodeVersion{kOwnVersion, true}}}),
+      odd + replica::EncodeClusterVersion({.term = Term(1), .nodes = {{NodeId(1), kOwnVersion}}}),
       odd + ui::EncodeSample(figures),
       odd + EncodeStampEntry({{1000, 7, true}, {"source", "", "c"}}),
       odd + EncodeStampRow({{33, 1000, false, "source", "u"}, {35, 1001, true, "source", "u"}}),

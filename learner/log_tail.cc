@@ -7,6 +7,7 @@
 
 #include "common/api/urls.h"
 #include "common/base/log.h"
+#include "common/compat/url_fragments.h"
 #include "common/process/flags/flags.h"
 #include "learner/alternates.h"
 
@@ -31,6 +32,12 @@ void IdentifyConfigured(const replica::Registry& registry, NodeId except,
       if (std::find(urls.begin(), urls.end(), candidate.address) != urls.end()) candidate.id = id;
     }
   }
+}
+
+void SendRenewalsOver(io::Connection* connection, const replica::RenewBundle& renewals) {
+  if (connection == nullptr || renewals.empty()) return;
+  const std::string bundle = compat::EncodeRenewBundleFor(connection->peer().version, renewals);
+  connection->Send({.type = io::FrameType::kRegistryRenew, .stream = {}, .payload = bundle});
 }
 
 }  // namespace
@@ -87,8 +94,8 @@ void LogTail::Step(Time now, Input input, Output& output) {
     sent_rounds_.push_back({round.id, sink_.last_index()});
     if (sent_rounds_.size() > kSentRoundsMax) sent_rounds_.pop_front();
   }
-  if (!input.renewals.empty()) {
-    Send(current_, io::FrameType::kRegistryRenew, replica::EncodeRenewBundle(input.renewals));
+  if (const auto link = links_.find(current_); link != links_.end()) {
+    SendRenewalsOver(link->second->connection(), input.renewals);
   }
   for (const replica::ToGrantor& message : input.read_leases) {
     const replica::ReadLeaseFrame frame = replica::EncodeReadLease(message);
@@ -115,9 +122,7 @@ void LogTail::StepHeartbeats(const replica::RenewBundle& renewals, Output& outpu
   const bool was_up = std::exchange(heartbeats_up_, connection != nullptr);
   if (connection == nullptr) return;
   if (!was_up) output.way_changed = true;
-  if (renewals.empty()) return;
-  const std::string bundle = replica::EncodeRenewBundle(renewals);
-  connection->Send({.type = io::FrameType::kRegistryRenew, .stream = {}, .payload = bundle});
+  SendRenewalsOver(connection, renewals);
 }
 
 std::string LogTail::UpstreamAddress() const {

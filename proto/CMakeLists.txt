@@ -4,6 +4,8 @@
 #                       smaller process. Include "etcd/rpc.pb.h".
 #   coppice_proto_grpc  grpc++ client and server stubs, for client and tests. Include
 #                       "etcd/rpc.grpc.pb.h".
+#   coppice_control     the control messages between nodes. Link it privately, and include
+#                       "control.pb.h" only in source files.
 
 find_package(Protobuf REQUIRED)
 find_program(GRPC_CPP_PLUGIN grpc_cpp_plugin REQUIRED)
@@ -44,8 +46,15 @@ foreach(name IN LISTS services)
     VERBATIM)
   list(APPEND service_sources "${generated}/${name}.grpc.pb.cc")
 endforeach()
+add_custom_command(
+  OUTPUT "${generated}/control.pb.cc" "${generated}/control.pb.h"
+  COMMAND protobuf::protoc "--proto_path=${CMAKE_CURRENT_SOURCE_DIR}" "--cpp_out=${generated}"
+          "${CMAKE_CURRENT_SOURCE_DIR}/control.proto"
+  DEPENDS control.proto
+  VERBATIM)
 # For clang-tidy, which needs the headers but no object code.
-add_custom_target(coppice_proto_headers DEPENDS ${message_sources} ${service_sources})
+add_custom_target(coppice_proto_headers
+  DEPENDS ${message_sources} ${service_sources} "${generated}/control.pb.cc")
 
 # All messages by name, for those who make them of JSON (common/api/http/gateway): the lite runtime knows no
 # names.
@@ -71,6 +80,10 @@ target_include_directories(coppice_proto SYSTEM PUBLIC "$<BUILD_INTERFACE:${gene
 target_link_libraries(coppice_proto
   PRIVATE $<BUILD_INTERFACE:coppice_generated_flags>
   PUBLIC protobuf::libprotobuf-lite)
+
+add_library(coppice_control STATIC EXCLUDE_FROM_ALL "${generated}/control.pb.cc")
+target_include_directories(coppice_control SYSTEM PUBLIC "${generated}")
+target_link_libraries(coppice_control PRIVATE coppice_generated_flags PUBLIC protobuf::libprotobuf-lite)
 
 add_library(coppice_proto_grpc STATIC ${service_sources})
 target_compile_options(coppice_proto_grpc PRIVATE ${COPPICE_TOOL_FLAGS})  # no server links it

@@ -1,5 +1,6 @@
 #include "voter/leader_link.h"
 
+#include "common/compat/url_fragments.h"
 #include "common/replica/replica_wire.h"
 
 namespace coppice::voter {
@@ -75,7 +76,9 @@ void LeaderLink::SendReadLease(const replica::ToGrantor& message) {
 }
 
 void LeaderLink::SendRenewals(const replica::RenewBundle& bundle) {
-  Send(io::FrameType::kRegistryRenew, replica::EncodeRenewBundle(bundle));
+  if (!up()) return;
+  Send(io::FrameType::kRegistryRenew,
+       compat::EncodeRenewBundleFor(link_->connection()->peer().version, bundle));
 }
 
 }  // namespace coppice::voter

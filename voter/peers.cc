@@ -76,9 +76,6 @@ class Peers::Outgoing final : public links::Link::Observer {
   Micros round_trip() const { return connected() ? connection()->round_trip() : 0; }
   io::Connection* connection() const { return link_ ? link_->connection() : nullptr; }
   bool connected() const { return connection() != nullptr; }
-  MinorVersion version() const {
-    return connected() ? connection()->peer().version : kUnknownVersion;
-  }
   // Whether connected() has changed since the last call.
   bool SampleChange() { return std::exchange(sampled_connected_, connected()) != connected(); }
   const PeerAddress& address() const { return address_; }
@@ -299,11 +296,6 @@ io::ConnectionHandler* Peers::AcceptFrom(NodeId peer) {
   std::unique_ptr<Incoming>& incoming = incoming_[peer];
   if (incoming == nullptr) incoming = std::make_unique<Incoming>(*this, peer);
   return incoming.get();
-}
-
-MinorVersion Peers::VersionOf(NodeId peer) const {
-  const auto it = outgoing_.find(peer);
-  return it == outgoing_.end() ? kUnknownVersion : it->second->version();
 }
 
 bool Peers::Connected(NodeId peer) const {

@@ -63,7 +63,6 @@ class Peers final : public RaftSender {
   // too many.
   io::ConnectionHandler* AcceptFrom(NodeId peer);
   bool Connected(NodeId peer) const;
-  MinorVersion VersionOf(NodeId peer) const;  // unknown unless it is connected
   // Grows when somebody is connected, or not any more.
   std::uint64_t changes() const { return changes_; }
   // Has `registry` show etcd's counts of Raft's traffic, for as long as this lives.

@@ -282,7 +282,7 @@ bool RaftLog::TakeMembers() {
 }
 
 void RaftLog::ProposeOwnCommands(Time now, const Input& input) {
-  const OwnCommands::Input own{cluster_.Find(leader_), peers_.VersionOf(leader_),
+  const OwnCommands::Input own{cluster_.Find(leader_), peers_.Connected(leader_),
                                !attach_.attached(), input.stuck, input.failing};
   for (const mvcc::Command& command : commands_.Step(now, cluster_, own)) {
     if (!ProposeOwn(RecordKind::kCommand, mvcc::EncodeCommand(command))) {

@@ -43,6 +43,7 @@ coppice_library(io
     transport/peer_secret.cc
     transport/round_trip.cc
   DEPS base absl::any_invocable absl::function_ref Boost::headers OpenSSL::Crypto Threads::Threads resolv)
+target_link_libraries(io PRIVATE coppice_control)
 
 # The kernel's tcp.h and the C library's exclude each other; resolv.h defines many short macros.
 set_source_files_properties(net/srv.cc transport/round_trip.cc PROPERTIES

@@ -33,7 +33,6 @@ class LineageTransport::Dialed final : public io::ConnectionHandler {
   void OnOpen(io::Connection& connection) override {
     const io::Hello& peer = connection.peer();
     const bool same_cluster = transport_.own_.cluster_id() == peer.cluster_id;
-    // A survivor that runs 0.15 tells its cluster's predecessor only here.
     if (same_cluster) transport_.own_.SetForcedFrom(peer.replaced_cluster);
     opened_at_ = transport_.loop_.now();
     checks_ = transport_.Covers(peer) && same_cluster;

@@ -6,6 +6,7 @@
 
 #include "common/io/testing/memory_transport.h"
 #include "common/replica/testing/lineages.h"
+#include "common/replica/version/cluster_version.h"
 
 namespace coppice::links {
 namespace {
@@ -136,7 +137,7 @@ TEST_F(LineageTransportTest, PredecessorsPassFromTheSurvivorToEveryRole) {
   ASSERT_TRUE(Connects(proxy_, learner_));
   EXPECT_EQ(proxy_.lineage.Get().predecessors, replica::Predecessors{6});
 
-  std::string record;
+  std::string record = replica::EncodeClusterVersion({Term(1)});
   replica::AttachPredecessors(record, {5});
   const EntryPtr entry = Entry::Make(Term(1), Index(1), RecordKind::kRegistry, record);
   learner_.lineage.Committed({&entry, 1});

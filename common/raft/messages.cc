@@ -4,6 +4,7 @@
 #include <type_traits>
 
 #include "common/base/coding.h"
+#include "common/compat/previous_release.h"
 
 namespace coppice::raft {
 namespace {
@@ -25,8 +26,7 @@ class Writer {
     Fixed(static_cast<std::uint64_t>(health.sync_max));
     if (health.apply_max == 0) return;
     Fixed(static_cast<std::uint64_t>(health.apply_max));
-    Fixed(std::uint8_t{0});  // 0.16 requires these two reserved fields
-    Fixed(std::uint64_t{0});
+    sink_(compat::kHealthPadding);
   }
   void operator()(const std::vector<EntryPtr>& entries) {
     Fixed(static_cast<std::uint32_t>(entries.size()));
@@ -64,10 +64,8 @@ class Reader {
     ok_ = ok_ && health.condition <= Condition::kOutOfSpace;
     if (bytes_.empty()) return;
     health.apply_max = Delay();
-    std::uint8_t reserved_flag = 0;
-    std::uint64_t reserved_count = 0;
-    Fixed(reserved_flag);
-    Fixed(reserved_count);
+    ok_ = ok_ && bytes_.size() >= compat::kHealthPadding.size();
+    if (ok_) bytes_.remove_prefix(compat::kHealthPadding.size());
   }
   void operator()(std::vector<EntryPtr>& entries) {
     std::uint32_t count = 0;

@@ -5,14 +5,13 @@
 #include <utility>
 
 #include "common/base/coding.h"
-#include "common/mvcc/types/stamp_entry.h"
+#include "common/base/control_entry.h"
+#include "control.pb.h"
 
 namespace coppice::replica {
 namespace {
 
-// Fields of a cluster version record.
-constexpr std::uint32_t kTermStartsField = 5;
-constexpr std::uint32_t kPredecessorsField = 6;
+using control::VersionRecord;
 
 // An index has one term, and terms never fall along a log.
 bool FitOneLog(LogPosition a, LogPosition b) {
@@ -70,10 +69,10 @@ TermStartsPtr Merged(const TermStartsPtr& terms, const TermStarts& more) {
 }
 
 TermStartsPtr Extended(const TermStartsPtr& terms, const Entry& entry, Term previous) {
-  if (mvcc::IsStampEntry(entry)) return terms;
   const std::string_view payload = entry.payload();
-  if (entry.kind() == RecordKind::kRegistry) {
-    return Merged(terms, *DecodeTermStarts(BytesFieldOf(payload, kTermStartsField)));
+  if (ControlKindOf(entry) == ControlKind::kClusterVersion) {
+    return Merged(terms,
+                  *DecodeTermStarts(BytesFieldOf(payload, VersionRecord::kTermStartsFieldNumber)));
   }
   TermStart start{{entry.index(), entry.term()}, previous};
   if (entry.kind() != RecordKind::kNoop || !WireReader(payload).Fixed(start.id)) return terms;
@@ -81,7 +80,7 @@ TermStartsPtr Extended(const TermStartsPtr& terms, const Entry& entry, Term prev
 }
 
 void AttachTermStarts(std::string& version_record, const TermStarts& terms) {
-  PutBytesField(version_record, kTermStartsField, EncodeTermStarts(terms));
+  PutBytesField(version_record, VersionRecord::kTermStartsFieldNumber, EncodeTermStarts(terms));
 }
 
 bool AddPredecessors(Predecessors& known, const Predecessors& more) {
@@ -96,12 +95,14 @@ bool AddPredecessors(Predecessors& known, const Predecessors& more) {
 
 void AttachPredecessors(std::string& version_record, const Predecessors& predecessors) {
   if (predecessors.empty()) return;
-  PutBytesField(version_record, kPredecessorsField, EncodePredecessors(predecessors));
+  PutBytesField(version_record, VersionRecord::kPredecessorsFieldNumber,
+                EncodePredecessors(predecessors));
 }
 
 Predecessors PredecessorsIn(const Entry& entry) {
-  if (entry.kind() != RecordKind::kRegistry || mvcc::IsStampEntry(entry)) return {};
-  return DecodePredecessors(BytesFieldOf(entry.payload(), kPredecessorsField));
+  const ControlKind kind = ControlKindOf(entry);
+  if (kind != ControlKind::kClusterVersion && kind != ControlKind::kVersionDelta) return {};
+  return DecodePredecessors(BytesFieldOf(entry.payload(), VersionRecord::kPredecessorsFieldNumber));
 }
 
 std::string EncodePredecessors(const Predecessors& predecessors) {

@@ -7,6 +7,7 @@
 
 #include "common/base/rng.h"
 #include "common/replica/testing/lineages.h"
+#include "common/replica/version/cluster_version.h"
 
 namespace coppice::replica {
 namespace {
@@ -67,7 +68,7 @@ TEST(Lineage, AFullListKeepsTheOldestTerm) {
 
 TEST(Lineage, AVersionRecordSuppliesTheIdsThatANodeSkipped) {
   const Lineage leader = Elected(Elected({}, 1), 2);
-  std::string record;
+  std::string record = EncodeClusterVersion({Term(2)});
   AttachTermStarts(record, *leader.terms);
   const EntryPtr entry = Entry::Make(Term(2), Index(3), RecordKind::kRegistry, record);
   EXPECT_EQ(*Extended(Elected(Elected({}, 0), 2).terms, *entry, Term(2)), *leader.terms);

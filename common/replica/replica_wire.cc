@@ -4,6 +4,7 @@
 #include <limits>
 
 #include "common/base/coding.h"
+#include "control.pb.h"
 
 namespace coppice::replica {
 namespace {
@@ -20,6 +21,7 @@ Micros UnpackAge(std::uint64_t value) {
   return value == 0 ? -1 : static_cast<Micros>(value > kMax ? kMax : value - 1);
 }
 
+constexpr std::size_t kNodeStateBytesMax = 64U << 10;  // bounds what the parser allocates
 constexpr std::size_t kWaitsMax = 32;
 constexpr Micros kWaitAgeMsMax = 0xfff;
 constexpr Micros kWaitLengthMsMax = 0xffffff;
@@ -242,15 +244,7 @@ bool DecodeTailCredit(std::string_view bytes, std::uint32_t& out) {
 
 std::string EncodeRenewBundle(const RenewBundle& m) {
   std::string out;
-  for (const Renewal& renewal : m.renewals) {
-    std::string one;
-    PutIntField(one, 1, renewal.id.value());
-    PutIntField(one, 2, static_cast<std::uint64_t>(renewal.boot));
-    PutIntField(one, 3, static_cast<std::uint64_t>(renewal.age));
-    PutIntField(one, 4, renewal.version);
-    PutIntField(one, 5, renewal.unverified ? 1 : 0);
-    PutBytesField(out, 1, one);
-  }
+  for (const Renewal& renewal : m.renewals) PutBytesField(out, 1, EncodeRenewal(renewal));
   for (const Registration& join : m.joins) {
     std::string one;
     PutRegistration(one, join);
@@ -259,25 +253,6 @@ std::string EncodeRenewBundle(const RenewBundle& m) {
   return out;
 }
 
-namespace {
-
-bool ReadRenewal(std::string_view bytes, Renewal& out) {
-  out = {};
-  return ForEachNumber(bytes, [&](std::uint32_t field, std::uint64_t value) {
-    if (field == 1) out.id = NodeId(value);
-    if (field == 2) out.boot = static_cast<std::int64_t>(value);
-    if (field == 3) {
-      if (value > static_cast<std::uint64_t>(std::numeric_limits<Micros>::max())) return false;
-      out.age = static_cast<Micros>(value);
-    }
-    if (field == 4) out.version = static_cast<MinorVersion>(value);
-    if (field == 5) out.unverified = value != 0;
-    return true;
-  });
-}
-
-}  // namespace
-
 bool DecodeRenewBundle(std::string_view bytes, RenewBundle& out) {
   out = {};
   return ForEachField(
@@ -285,7 +260,7 @@ bool DecodeRenewBundle(std::string_view bytes, RenewBundle& out) {
       [&](std::uint32_t field, std::string_view value) {
         if (field == 1) {
           out.renewals.emplace_back();
-          return out.renewals.size() <= kBundleMax && ReadRenewal(value, out.renewals.back());
+          return out.renewals.size() <= kBundleMax && DecodeRenewal(value, out.renewals.back());
         }
         if (field == 2) {
           out.joins.emplace_back();
@@ -295,67 +270,68 @@ bool DecodeRenewBundle(std::string_view bytes, RenewBundle& out) {
       });
 }
 
-std::string EncodeNodeState(const NodeState& m) {
-  std::string out;
-  PutIntField(out, 1, m.id.value());
-  PutIntField(out, 2, static_cast<std::uint64_t>(m.role));
-  PutIntField(out, 3, m.ready ? 1 : 0);
-  PutIntField(out, 4, m.draining ? 1 : 0);
-  PutIntField(out, 5, m.leader.value());
-  PutIntField(out, 6, m.term.value());
-  PutIntField(out, 7, m.applied.value());
-  PutIntField(out, 8, static_cast<std::uint64_t>(m.revision));
-  PutIntField(out, 9, PackAge(m.staleness));
-  PutIntField(out, 12, m.registry_version);
-  PutIntField(out, 13, m.alarms);
-  PutIntField(out, 14, m.reads_max);
-  PutIntField(out, 15, m.overloaded ? 1 : 0);
-  PutIntField(out, 16, m.has_state ? 1 : 0);
-  PutIntField(out, 17, m.busy);
-  if (m.commit_stalled) PutIntField(out, 18, 1);
-  if (m.attached) PutIntField(out, 19, 1);
-  for (const Wait& wait : m.waits) PutIntField(out, 20, PackWait(wait));
-  PutIntField(out, 21, m.loop);
-  PutIntField(out, 22, m.loops);
-  if (m.slow) PutIntField(out, 23, 1);
-  PutIntField(out, 24, m.registry_sent);
-  PutIntField(out, 25, m.proxies);
-  if (m.idle) PutIntField(out, 26, 1);
-  return out;
+std::string EncodeNodeState(const NodeState& state) {
+  control::NodeStatus m;
+  m.set_id(state.id.value());
+  m.set_role(static_cast<std::uint32_t>(state.role));
+  m.set_ready(state.ready);
+  m.set_draining(state.draining);
+  m.set_leader(state.leader.value());
+  m.set_term(state.term.value());
+  m.set_applied(state.applied.value());
+  m.set_revision(state.revision);
+  m.set_staleness(PackAge(state.staleness));
+  m.set_registry_version(state.registry_version);
+  m.set_alarms(state.alarms);
+  m.set_reads_max(state.reads_max);
+  m.set_overloaded(state.overloaded);
+  m.set_has_state(state.has_state);
+  m.set_busy(state.busy);
+  m.set_commit_stalled(state.commit_stalled);
+  m.set_attached(state.attached);
+  m.set_loop(state.loop);
+  m.set_loops(state.loops);
+  m.set_slow(state.slow);
+  m.set_registry_sent(state.registry_sent);
+  m.set_proxies(state.proxies);
+  m.set_idle(state.idle);
+  for (const Wait& wait : state.waits) m.add_waits(PackWait(wait));
+  return m.SerializeAsString();
 }
 
 bool DecodeNodeState(std::string_view bytes, NodeState& out) {
-  out = {};
-  std::uint64_t role = 0;
-  const bool ok = ForEachNumber(bytes, [&](std::uint32_t field, std::uint64_t value) {
-    if (field == 1) out.id = NodeId(value);
-    if (field == 2) role = value;
-    if (field == 3) out.ready = value != 0;
-    if (field == 4) out.draining = value != 0;
-    if (field == 5) out.leader = NodeId(value);
-    if (field == 6) out.term = Term(value);
-    if (field == 7) out.applied = Index(value);
-    if (field == 8) out.revision = static_cast<Revision>(value);
-    if (field == 9) out.staleness = UnpackAge(value);
-    if (field == 12) out.registry_version = value;
-    if (field == 13) out.alarms = static_cast<std::uint32_t>(value);
-    if (field == 14) out.reads_max = static_cast<std::uint32_t>(value);
-    if (field == 15) out.overloaded = value != 0;
-    if (field == 16) out.has_state = value != 0;
-    if (field == 17) out.busy = static_cast<std::uint32_t>(value);
-    if (field == 18) out.commit_stalled = value != 0;
-    if (field == 19) out.attached = value != 0;
-    if (field == 20 && out.waits.size() < kWaitsMax) UnpackWait(value, out.waits);
-    if (field == 21) out.loop = static_cast<std::uint32_t>(value);
-    if (field == 22) out.loops = static_cast<std::uint32_t>(value);
-    if (field == 23) out.slow = value != 0;
-    if (field == 24) out.registry_sent = value;
-    if (field == 25) out.proxies = value;
-    if (field == 26) out.idle = value != 0;
-    return true;
-  });
-  if (!ok || role < 1 || role > 3) return false;
-  out.role = static_cast<NodeRole>(role);
+  control::NodeStatus m;
+  if (bytes.size() > kNodeStateBytesMax ||
+      !m.ParseFromArray(bytes.data(), static_cast<int>(bytes.size())) || m.role() < 1 ||
+      m.role() > 3) {
+    return false;
+  }
+  out = {.id = NodeId(m.id()),
+         .role = static_cast<NodeRole>(m.role()),
+         .ready = m.ready(),
+         .draining = m.draining(),
+         .leader = NodeId(m.leader()),
+         .term = Term(m.term()),
+         .applied = Index(m.applied()),
+         .revision = m.revision(),
+         .staleness = UnpackAge(m.staleness()),
+         .registry_version = m.registry_version(),
+         .alarms = m.alarms(),
+         .reads_max = m.reads_max(),
+         .overloaded = m.overloaded(),
+         .has_state = m.has_state(),
+         .busy = m.busy(),
+         .commit_stalled = m.commit_stalled(),
+         .attached = m.attached(),
+         .loop = m.loop(),
+         .loops = m.loops(),
+         .slow = m.slow(),
+         .registry_sent = m.registry_sent(),
+         .proxies = m.proxies(),
+         .idle = m.idle()};
+  for (const std::uint64_t wait : m.waits()) {
+    if (out.waits.size() < kWaitsMax) UnpackWait(wait, out.waits);
+  }
   return true;
 }
 

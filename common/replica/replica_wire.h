@@ -13,8 +13,8 @@
 
 // Payloads of the frames of class kTail and of the registry's and states' frames
 // (common/io/transport/frame.h, docs/internals/formats.md). All but the entries are
-// protobuf-encoded by hand: unknown fields are skipped, so that neighbouring releases understand
-// each other. Decode functions return false at malformed bytes and never crash on any.
+// Protobuf, and some are defined in proto/control.proto. Unknown fields are skipped.
+// Decode functions return false at malformed bytes and never crash on any.
 namespace coppice::replica {
 
 // An upstream chain is at most this long: a learner below eight others is refused.
@@ -67,8 +67,8 @@ struct ReadRound {  // kReadRound
   bool relaxed = false;  // an idle refresh
   Term term{};           // of a voter that asks, when it sent this; else 0
   std::string traces{};  // contexts of the traced reads that wait for it (trace::EncodeContexts)
-  Index applied{};       // by a voter that asks; 0 in most rounds, and before 0.16
-  Micros paused = 0;     // as in ReadGate::SendRound; 0 before 0.16
+  Index applied{};       // by a voter that asks; 0 in most rounds
+  Micros paused = 0;     // as in ReadGate::SendRound
 };
 struct ReadRoundReply {  // kReadRoundReply
   std::uint64_t id = 0;
@@ -96,16 +96,16 @@ struct NodeState {
   std::uint32_t reads_max = 0;
   bool overloaded = false;      // new watches are better opened elsewhere
   bool has_state = false;       // it serves serializable reads even if it was never confirmed
-  std::uint32_t busy = 0;       // percent of its recent time (node::ReadGrant::busy); 0 before 0.10
+  std::uint32_t busy = 0;       // percent of its recent time (node::ReadGrant::busy)
   bool commit_stalled = false;  // as in ReadRoundReply
   bool attached = false;        // writes go to an etcd, so they may work although no node is ready
-  std::vector<Wait> waits{};    // with the report as time 0, in whole milliseconds; from 0.14
+  std::vector<Wait> waits{};    // with the report as time 0, in whole milliseconds
   std::uint32_t loop = 0;       // the index of this I/O loop
-  std::uint32_t loops = 0;      // how many the node has; 0 before 0.15
+  std::uint32_t loops = 0;      // how many the node has
   bool slow = false;  // it is unready only because it applies slowly, and still takes writes
   // Partial copies of the registry have been sent all their changes up to this version.
   std::uint64_t registry_sent = 0;
-  std::uint64_t proxies = 0;  // that are registered; 0 before 0.16
+  std::uint64_t proxies = 0;  // that are registered
   bool idle = false;  // until the connection is used, the next status may take kIdleStatusInterval
 };
 
@@ -119,7 +119,7 @@ constexpr Micros kIdleStatusDelay = kIdleStatusInterval - kStatusInterval;
 struct RegistryFollow {
   std::uint64_t version = 0;  // that the proxy has; 0: none, so it needs the whole contents
   bool end = false;           // nothing more, please
-  bool partial = false;       // for a partial copy (Registry::partial); from 0.16
+  bool partial = false;       // for a partial copy (Registry::partial)
   std::string name{};         // the proxy's, with `partial`
 };
 

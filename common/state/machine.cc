@@ -8,11 +8,11 @@
 
 #include "common/auth/access.h"
 #include "common/auth/change.h"
+#include "common/base/control_entry.h"
 #include "common/base/log.h"
 #include "common/mvcc/generation.h"
 #include "common/mvcc/leases.h"
 #include "common/mvcc/meta.h"
-#include "common/mvcc/types/stamp_entry.h"
 
 namespace coppice::state {
 namespace {
@@ -33,11 +33,6 @@ std::string StoreFormatOf(MinorVersion version) {
   return std::to_string(version == kAttachVersion ? 4 : version - 1);
 }
 
-// A stamp entry has the same kind, but belongs to the store.
-bool IsRegistryEntry(const Entry& entry) {
-  return entry.kind() == RecordKind::kRegistry && !mvcc::IsStampEntry(entry);
-}
-
 bool HasTermId(const Entry& entry) {
   return entry.kind() == RecordKind::kNoop && !entry.payload().empty();
 }
@@ -54,9 +49,10 @@ StatusOr<replica::MembershipPtr> MembershipOf(std::string_view configuration) {
 
 // New rules are thus published before anything that is written after them is in the store.
 bool ChangesMoreThanKeys(const Entry& entry) {
-  return IsRegistryEntry(entry) || entry.kind() == RecordKind::kConfiguration ||
-         ChangesRules(entry) || ChangesLeasedPrefixes(entry) || ChangesAttachment(entry) ||
-         HasTermId(entry);
+  const ControlKind kind = ControlKindOf(entry);
+  return (kind != ControlKind::kNone && kind != ControlKind::kStamp) ||
+         entry.kind() == RecordKind::kConfiguration || ChangesRules(entry) ||
+         ChangesLeasedPrefixes(entry) || ChangesAttachment(entry) || HasTermId(entry);
 }
 
 bool ChangesLeasedPrefixes(const Entry& entry) {
@@ -174,7 +170,8 @@ replica::Predecessors Machine::PlanPredecessors(const Entry& entry,
 // Returns null unless the entry is a version record or a delta. The row is a complete record.
 replica::ClusterVersionPtr Machine::PlanVersion(const Entry& entry,
                                                 std::vector<mvcc::MetaWrite>& rows) const {
-  if (!IsRegistryEntry(entry)) return nullptr;
+  const ControlKind kind = ControlKindOf(entry);
+  if (kind != ControlKind::kClusterVersion && kind != ControlKind::kVersionDelta) return nullptr;
   replica::ClusterVersion version;
   replica::VersionDelta delta;
   if (replica::DecodeClusterVersion(entry.payload(), version)) {
@@ -212,7 +209,7 @@ Status Machine::Apply(mvcc::ApplyInput input, Output& out) {
     out.terms = PlanTerms(input.entries, rows);
     out.predecessors = PlanPredecessors(last, rows);
     input.meta = rows;
-  } else if (IsRegistryEntry(last)) {
+  } else if (ControlKindOf(last) == ControlKind::kRegistryChange) {
     out.registry = registry_.Plan(last.index(), last.payload(), out.rows);
     input.meta = out.rows;
   } else if (last.kind() == RecordKind::kConfiguration) {

@@ -19,7 +19,7 @@ from tidy_source import Tree
 ARROWS = {
     "base": set(),
     "raft": {"base"},
-    "io": {"base"},
+    "io": {"proto", "base"},
     "tls": {"io", "base"},
     "wal": {"io", "base"},
     "mvcc_types": {"base"},
@@ -27,7 +27,7 @@ ARROWS = {
     "mvcc": {"auth", "mvcc_types", "base"},
     "mvcc_rocksdb": {"mvcc", "mvcc_types", "base"},
     "backup": {"auth", "mvcc", "mvcc_types", "replica", "base"},
-    "replica": {"auth", "mvcc", "mvcc_types", "io", "base"},
+    "replica": {"auth", "mvcc", "mvcc_types", "io", "proto", "base"},
     "state": {"auth", "mvcc", "mvcc_types", "replica", "base"},
     "rpc": {"io", "base"},
     "trace": {"rpc", "io", "base"},
@@ -59,6 +59,7 @@ PROXY_LAYERS = ["proxy/requests", "proxy/pool", "proxy/routing"]
 # Pure parts: same inputs, same outputs. A folder, or a stem with its `stem_*` files; tests are left out.
 PURE = [
     "common/raft/", "common/replica/", "common/auth/", "common/links/census", "common/links/cluster_choice",
+    "common/compat/", "common/migration/",
     *(f"common/api/watch/watch_{stem}" for stem in ("guard", "session", "writer")),
     *(f"client/{stem}" for stem in ("core", "credentials", "types", "endpoints", "keep_alive", "key_ledger", "retry",
                                     "session_revision", "watch_resume")),
@@ -115,6 +116,8 @@ def part_of(path):
             return "mvcc_rocksdb"
         # types/ has requests and events: all that common/api and the proxy may see.
         return "mvcc_types" if pieces[2] == "types" else "mvcc"
+    if pieces[1] in ("compat", "migration"):  # their files are built into other libraries
+        return "base" if pieces[2] == "previous_release.h" else "replica"
     return pieces[1]
 
 

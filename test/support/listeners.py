@@ -4,13 +4,21 @@ import contextlib
 from collections.abc import Iterator, Mapping, Sequence
 from typing import Any
 
+from cluster import gateway, ports
 from support import harness
+
+
+def free_addresses(count: int) -> list[str]:
+    if count <= 16:
+        return [f"{harness.HOST}:{harness.free_port()}" for _ in range(count)]
+    assert count <= ports.PORT_SPAN
+    first = ports.free_base_port()  # single ports are scarce
+    return [f"{harness.HOST}:{first + i}" for i in range(count)]
 
 
 def add_listeners(cluster: Any, options: Mapping[str, Sequence[str]]) -> dict[str, list[str]]:
     """From their next start, gives the nodes of each role a listener for each query. Returns the addresses by node."""
-    addresses = {node.name: [f"{harness.HOST}:{harness.free_port()}" for _ in options.get(node.role, ())]
-                 for node in cluster.nodes()}
+    addresses = {node.name: free_addresses(len(options.get(node.role, ()))) for node in cluster.nodes()}
     command = cluster.command
 
     def with_listeners(node: Any) -> list[str]:
@@ -22,6 +30,18 @@ def add_listeners(cluster: Any, options: Mapping[str, Sequence[str]]) -> dict[st
 
     cluster.command = with_listeners
     return addresses
+
+
+def add_namespaces(cluster: Any, count: int) -> dict[str, list[str]]:
+    """Gives all proxies the same namespaces. Returns the addresses by proxy."""
+    addresses = add_listeners(cluster, {"proxy": [f"namespace=/{i}/" for i in range(count)]})
+    return {name: own for name, own in addresses.items() if own}
+
+
+def listed_at(address: str) -> set[str]:
+    """The client addresses in this listener's member list."""
+    members = gateway.request(address, "/v3/cluster/member/list", {}).json().get("members", [])
+    return {url.removeprefix("http://") for member in members for url in member.get("clientURLs", [])}
 
 
 @contextlib.contextmanager

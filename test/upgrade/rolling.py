@@ -16,7 +16,7 @@ import threading
 
 from harness import BIN_DIR, COPPICECTL, LOADGEN, ROOT, Results, coppice, eventually
 from cluster.ctl import Tool
-from support import attached, snapshots
+from support import attached, listeners, snapshots
 from support.releases import (CURRENT, PREVIOUS, ctl, grant, leased_read, make_leader, overview, read_lease, stamps,
                               wait_for_version)
 
@@ -214,6 +214,37 @@ def a_downgrade_to_an_older_release_ends_with_the_upgrade(old):
         assert not downgrade_target(cluster)
 
 
+def zones_and_namespaces_reach_both_releases(old):
+    def restart(names, programs):
+        for name in names:
+            cluster.stop([name])
+            start(cluster, [name], programs)
+            if name in VOTERS:
+                make_leader(cluster, name)
+            check(0)
+
+    def check(namespace):
+        both = {own[namespace] for own in urls.values()}
+        eventually(lambda: all(listeners.listed_at(address) == both for address in both), 60)
+        for name in STORES:
+            eventually(lambda: {node["name"]: node.get("zone") for node in overview(cluster, name)["nodes"]}
+                       == {each: cluster.node(each).role for each in ORDER}, 60)
+
+    zones = {role: [f"--zone={role}"] for role in ("voter", "learner", "proxy")}
+    with coppice(3, 1, 2, zones, started=STORES, bin_dir=old) as cluster:
+        urls = listeners.add_namespaces(cluster, 500)
+        start(cluster, ORDER, old)
+        restart(["p1", "v1", "p2", "l1", "v2", "v3"], BIN_DIR)  # 0.16 drops most of the proxies' URLs
+        check(-1)
+        restart(["p1"], BIN_DIR)
+        ctl(cluster, "p1", "downgrade", "enable", PREVIOUS, program=COPPICECTL)
+        check(-1)
+        restart(["p2", "l1", "v3", "v2", "v1", "p1"], old)
+        cluster.stop(["l1"])
+        shutil.rmtree(os.path.join(cluster.folder, "l1"))
+        restart(["l1"], old)  # replays what both releases have logged
+
+
 def the_previous_release_restores_a_backup(old):
     with tempfile.TemporaryDirectory() as folder:
         backup = os.path.join(folder, "backup.db")
@@ -234,8 +265,9 @@ def main():
     results = Results()
     results.each((a_plain_cluster_upgrades_crashes_and_rolls_back,
                   so_does_one_with_tls_and_authentication_in_reverse_order, so_does_an_attached_one,
-                  a_downgrade_to_an_older_release_ends_with_the_upgrade, the_previous_release_restores_a_backup,
-                  snapshots_move_between_the_releases), build(PREVIOUS_COMMIT))
+                  a_downgrade_to_an_older_release_ends_with_the_upgrade, zones_and_namespaces_reach_both_releases,
+                  the_previous_release_restores_a_backup, snapshots_move_between_the_releases),
+                 build(PREVIOUS_COMMIT))
     return results.close()
 
 

@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <variant>
 
+#include "common/base/control_entry.h"
 #include "common/process/data_dir/identity.h"
 
 namespace coppice::voter {
@@ -38,7 +39,7 @@ std::vector<replica::Member> FounderCandidates(const raft::BootState& boot,
     if (node.registration.role == NodeRole::kVoter) add(node.registration);
   }
   for (const EntryPtr& entry : boot.window) {
-    if (entry->kind() != RecordKind::kRegistry) continue;
+    if (ControlKindOf(*entry) != ControlKind::kRegistryChange) continue;
     replica::RegistryChange change;
     if (!replica::DecodeRegistryChange(entry->payload(), change)) continue;
     const auto* join = std::get_if<replica::RegistryJoin>(&change);

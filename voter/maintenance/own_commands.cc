@@ -22,7 +22,7 @@ SpacePolicy::Leader KindOfLeader(NodeId self, const OwnCommands::Input& input) {
   using Leader = SpacePolicy::Leader;
   if (input.leader == nullptr) return Leader::kNone;
   if (input.leader->id == self) return Leader::kSelf;
-  return input.leader_version == kUnknownVersion ? Leader::kNone : Leader::kOther;
+  return input.leader_connected ? Leader::kOther : Leader::kNone;
 }
 
 bool IsQuotaAlarm(const std::pair<NodeId, mvcc::AlarmType>& alarm) {

@@ -31,8 +31,8 @@ class OwnCommands {
     const raft::Core& raft;
   };
   struct Input {
-    const PeerAddress* leader = nullptr;            // null: unknown
-    MinorVersion leader_version = kUnknownVersion;  // of another voter
+    const PeerAddress* leader = nullptr;  // null: unknown
+    bool leader_connected = false;        // if it is another voter
     bool may_compact = false;
     bool stuck = false;  // these two as in node::Log::Input
     bool failing = false;

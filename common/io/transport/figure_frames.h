@@ -1,13 +1,10 @@
 #pragma once
 
-#include <cstdint>
-
 #include "common/io/transport/frame.h"
 
 // The status page's extension of class kRequest (docs/internals/formats.md, "Figures").
 namespace coppice::io {
 
-constexpr std::uint32_t kFeatureFigures = 2;  // in Hello::features; 0.16 sends the frames only then
 constexpr auto kFiguresRequestFrame = static_cast<FrameType>(100);
 constexpr auto kFiguresFrame = static_cast<FrameType>(101);
 

@@ -5,6 +5,7 @@
 #include <openssl/hmac.h>
 
 #include "common/base/coding.h"
+#include "control.pb.h"
 
 namespace coppice::io {
 namespace {
@@ -41,10 +42,14 @@ void PutHello(std::string& out, const Hello& hello) {
   PutLe(out, hello.replaced_cluster);
   PutLe(out, hello.version);
   PutLe(out, static_cast<std::uint8_t>(hello.refusal));
-  if (hello.restored.backup == 0) return;
-  const std::string restored = EncodeRestoredState(hello.restored);
-  PutVarint(out, restored.size());
-  out.append(restored);
+  control::HelloOptions options;
+  if (hello.auth_enabled) options.set_auth_enabled(*hello.auth_enabled);
+  for (const std::string& part :
+       {hello.restored.backup == 0 ? std::string() : EncodeRestoredState(hello.restored),
+        options.SerializeAsString()}) {
+    PutVarint(out, part.size());
+    out.append(part);
+  }
 }
 
 bool ReadHello(std::string_view bytes, Hello& hello) {
@@ -70,6 +75,11 @@ bool ReadHello(std::string_view bytes, Hello& hello) {
   hello.refusal = static_cast<PeerRefusal>(refusal);
   if (std::string_view restored; reader.Bytes(restored)) {
     hello.restored = DecodeRestoredState(restored);
+  }
+  if (std::string_view rest; reader.Bytes(rest)) {
+    control::HelloOptions options;
+    if (!options.ParseFromArray(rest.data(), static_cast<int>(rest.size()))) return false;
+    if (options.has_auth_enabled()) hello.auth_enabled = options.auth_enabled();
   }
   return true;
 }

@@ -1,6 +1,7 @@
 #pragma once
 
 #include <cstdint>
+#include <optional>
 #include <string>
 #include <string_view>
 
@@ -51,6 +52,8 @@ struct Hello {
   // Only an acceptor sets this, and then closes the connection.
   PeerRefusal refusal = PeerRefusal::kNone;
   RestoredState restored{};  // of a voter whose directory was made from a backup
+  // From here on, the members are encoded as a control::HelloOptions.
+  std::optional<bool> auth_enabled{};  // in the sender's store; empty if it does not say
   // Not on the wire. The acceptor sets it for a learner or proxy that has proved nothing.
   bool unverified = false;
 };

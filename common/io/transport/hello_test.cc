@@ -16,6 +16,7 @@ TEST(Hello, RoundTripsAndIgnoresWhatANewerPeerAppends) {
   hello.connection_class = ConnectionClass::kTail;
   hello.proof = "proof";
   hello.replaced_cluster = 6;
+  hello.auth_enabled = false;
   std::string bytes;
   PutHello(bytes, hello);
   Hello read;
@@ -31,6 +32,12 @@ TEST(Hello, RoundTripsAndIgnoresWhatANewerPeerAppends) {
   EXPECT_EQ(read.replaced_cluster, 6U);
   EXPECT_EQ(read.version, kOwnVersion);
   EXPECT_EQ(read.refusal, PeerRefusal::kNone);
+  EXPECT_EQ(read.auth_enabled, false);
+  // An empty restored state precedes the options. A Hello may also end before both.
+  ASSERT_TRUE(bytes.ends_with(std::string_view("\0\2\x08\0", 4)));
+  bytes.resize(bytes.size() - 4);
+  ASSERT_TRUE(ReadHello(bytes, read = {}));
+  EXPECT_EQ(read.auth_enabled, std::nullopt);
   // The first releases' Hellos end after the proof, and must be read to be refused with advice.
   const std::size_t shortest =
       bytes.size() - sizeof(hello.refusal) - sizeof(hello.version) - sizeof(hello.replaced_cluster);

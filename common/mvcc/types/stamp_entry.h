@@ -5,7 +5,7 @@
 #include <string_view>
 #include <vector>
 
-#include "common/base/entry.h"
+#include "common/base/control_entry.h"
 #include "common/base/time.h"
 
 // The log entry that gives the writes after it their time and source (ADR 0063). Times are
@@ -34,14 +34,11 @@ constexpr std::string_view kSourceCluster = "c";  // a lease has expired
 constexpr std::size_t kSourceIpv4Bytes = 6;
 constexpr std::size_t kSourceIpv6Bytes = 18;
 
-// A registry change that expires node 0, which earlier releases apply as a no-op, and the tag of
-// the time.
-constexpr std::string_view kStampEntryPrefix = "\x12\x02\x10\x01\x42";
 // The payload repeats this field for each entry that follows. It is empty for one without a stamp.
 constexpr std::uint32_t kStampSourceField = 9;
 
 inline bool IsStampEntry(const Entry& entry) {
-  return entry.kind() == RecordKind::kRegistry && entry.payload().starts_with(kStampEntryPrefix);
+  return ControlKindOf(entry) == ControlKind::kStamp;
 }
 
 // The time is 0 unless it is a stamp entry with a valid one.

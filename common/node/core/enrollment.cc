@@ -66,6 +66,8 @@ void Enrollment::StepVersion(Time now, const Facts& facts, Term applied_term,
     unlisted_.pop_front();
   }
   if (!versions_ || versions_->term() != applied_term || facts.members == nullptr) return;
+  // The records precede a downgrade in the log, so it is complete when its request returns.
+  keeper_.SetClusterVersion(now, versions_->Lowest(facts.cluster_version), to_log.registry);
   auto proposal = versions_->Step(now, *facts.version, *facts.members);
   if (!proposal) return;
   // Each upgrade of a voter or learner causes a complete record, from which it learns the IDs that

@@ -3,6 +3,7 @@
 #include <cstdint>
 #include <string>
 #include <string_view>
+#include <tuple>
 #include <vector>
 
 #include "common/base/ids.h"
@@ -13,8 +14,7 @@
 
 namespace coppice::replica {
 
-// NamespaceUrl is the client URL of a listener with a namespace. Earlier releases would list it to
-// any client, so it is kept where they do not look.
+// NamespaceUrl is the client URL of a listener with a namespace.
 struct NamespaceUrl {
   std::uint64_t kind = 0;  // ListenerDefault::namespace_kind
   std::string url;
@@ -38,7 +38,13 @@ struct Registration {
   // before 0.5.
   std::vector<ListenerDefault> read_defaults{};
   std::vector<NamespaceUrl> namespace_urls{};
+  // The three members above as text, which follows the metrics URL in the encoding. It is empty
+  // unless an earlier release wrote the record, or may have to read it (common/compat).
+  std::string url_fragments{};
 
+  auto basics() const {
+    return std::tie(id, name, role, client_urls, peer_urls, metrics_url, parent, boot, ttl);
+  }
   bool operator==(const Registration&) const = default;
 };
 
@@ -67,14 +73,15 @@ struct RenewBundle {
 // Limits of one registration: what a stranger may make every node keep.
 constexpr std::size_t kRegistrationNameMax = 256;
 constexpr std::size_t kRegistrationUrlsMax = 16;
+constexpr std::size_t kRegistrationNamespaceUrlsMax = 1024;
 constexpr std::size_t kRegistrationUrlBytesMax = 512;
 constexpr Micros kRegistrationTtlMin = 1 * kSecond;
 constexpr Micros kRegistrationTtlMax = 600 * kSecond;
 // Empty if acceptable, else what is wrong with it.
 std::string CheckRegistration(const Registration& registration);
 
-// Moves the client URLs whose default has a namespace to `namespace_urls`, and drops those for
-// which the record has no space.
+// Moves the client URLs whose default has a namespace to `namespace_urls`, and drops those beyond
+// the limits.
 void SeparateNamespaces(Registration& registration);
 
 // Whether only its own host can reach the node's peer URLs, or its client URLs if it has none.
@@ -87,5 +94,7 @@ bool IsZoneName(std::string_view name);
 
 void PutRegistration(std::string& out, const Registration& registration);
 bool ReadRegistration(std::string_view bytes, Registration& out);
+std::string EncodeRenewal(const Renewal& renewal);
+bool DecodeRenewal(std::string_view bytes, Renewal& out);
 
 }  // namespace coppice::replica

@@ -7,6 +7,7 @@
 
 #include "common/base/check.h"
 #include "common/base/coding.h"
+#include "common/migration/url_fragments.h"
 #include "common/mvcc/store.h"
 
 namespace coppice::replica {
@@ -344,7 +345,12 @@ Registry::Outcome Registry::PlanJoin(Index index, const RegistryJoin& join,
                                      std::vector<mvcc::MetaWrite>& rows) const {
   const Registration& r = join.registration;
   if (std::string why = WhyRefused(r); !why.empty()) return {false, std::move(why)};
-  if (const Node* known = Find(r.id); known != nullptr && known->registration == r) return {};
+  const Node* const known = Find(r.id);
+  if (known != nullptr && known->registration == r) return {};
+  // An earlier release that replays this entry sees no change, and must agree on a later expiry.
+  if (known != nullptr && migration::EqualInOldFields(known->registration, r)) {
+    index = Index(known->version);
+  }
   if (const Node* const holder = FindNamesake(r.name, r.id)) {
     rows.push_back({KeyOf(kNodeKey, holder->registration.id), {}});
   }

@@ -5,6 +5,10 @@
 #include <algorithm>
 #include <utility>
 
+#include "common/compat/previous_release.h"
+#include "common/compat/url_fragments.h"
+#include "common/migration/url_fragments.h"
+
 namespace coppice::replica {
 namespace {
 
@@ -17,6 +21,7 @@ constexpr Micros kRenewBundle = 500 * kMillisecond;
 constexpr Micros kConfirmedFor = 1500 * kMillisecond;
 constexpr int kRenewalsPerTtl = 4;
 constexpr std::size_t kBundleNodesMax = 4096;
+constexpr std::size_t kBundleNamespaceUrlsMax = 32768;  // a join that is dropped is sent again
 
 // A node counts as stopped once it has missed two heartbeats, allowing for their relays.
 Micros SilenceOfStopped(const Registration& node) {
@@ -66,7 +71,8 @@ void RegistryKeeper::StepDown() {
   heard_.clear();
   proposed_.clear();
   expiring_.clear();
-  expire_at_ = 0;
+  expire_at_ = convert_at_ = 0;
+  version_ = kPreviousVersion;
 }
 
 void RegistryKeeper::Received(Time now, const RenewBundle& bundle,
@@ -81,13 +87,36 @@ void RegistryKeeper::Received(Time now, const RenewBundle& bundle,
   }
   for (const Registration& join : bundle.joins) {
     if (!registry_.WhyRefused(join).empty() || NameIsInUse(now, join)) continue;
-    const Registry::Node* node = registry_.Find(join.id);
     heard_[join.id] = arrived;
-    if (node != nullptr && node->registration == join) continue;
-    Proposed& proposed = proposed_[join.id];
-    if (proposed.registration == join && now < proposed.retry_at) continue;
-    proposed = {join, now + kProposeAgain};
-    propose.push_back(EncodeRegistryChange(RegistryJoin{join}));
+    ProposeJoin(now, join, propose);
+  }
+}
+
+void RegistryKeeper::ProposeJoin(Time now, Registration join, std::vector<std::string>& propose) {
+  join.url_fragments = compat::UrlFragmentsFor(version_, join);
+  if (const Registry::Node* node = registry_.Find(join.id)) {
+    // The replicas of both releases must agree on whether an entry changes the registry.
+    const bool same = compat::NeedsUrlFragments(version_)
+                          ? migration::EqualInOldFields(node->registration, join)
+                          : node->registration == join;
+    if (same) return;
+  }
+  Proposed& proposed = proposed_[join.id];
+  if (proposed.registration == join && now < proposed.retry_at) return;
+  propose.push_back(EncodeRegistryChange(RegistryJoin{join}));
+  proposed = {std::move(join), now + kProposeAgain};
+}
+
+// If this overwrites a join that is not yet applied, its node sends that again.
+void RegistryKeeper::SetClusterVersion(Time now, MinorVersion version,
+                                       std::vector<std::string>& propose) {
+  if (!leading_ || (std::exchange(version_, version) == version && now < convert_at_)) return;
+  convert_at_ = now + kExpireInterval;
+  for (const auto& [id, node] : registry_.nodes()) {
+    const Registration& record = node.registration;
+    if (record.url_fragments != compat::UrlFragmentsFor(version, record)) {
+      ProposeJoin(now, record, propose);
+    }
   }
 }
 
@@ -163,6 +192,8 @@ void RegistryRenewer::Received(Time now, const RenewBundle& bundle) {
   }
   for (const Registration& join : bundle.joins) {
     if (joins_.size() >= kBundleNodesMax && !joins_.contains(join.id)) continue;
+    if (join_urls_ + join.namespace_urls.size() > kBundleNamespaceUrlsMax) continue;
+    join_urls_ += join.namespace_urls.size();
     joins_[join.id] = join;
     bundle_due_ = std::min(bundle_due_, now + kJoinBundle);
   }
@@ -170,7 +201,10 @@ void RegistryRenewer::Received(Time now, const RenewBundle& bundle) {
 
 bool RegistryRenewer::Registered() const {
   const Registry::Node* node = registry_.Find(own_.id);
-  return node != nullptr && node->registration == own_;
+  if (node == nullptr) return false;
+  const Registration& record = node->registration;  // the leader decides on its url_fragments
+  return record.basics() == own_.basics() && record.zone == own_.zone &&
+         record.read_defaults == own_.read_defaults && record.namespace_urls == own_.namespace_urls;
 }
 
 std::string RegistryRenewer::Refused() const {
@@ -212,6 +246,7 @@ RenewBundle RegistryRenewer::Take(Time now) {
   for (auto& [id, join] : joins_) bundle.joins.push_back(std::move(join));
   renewals_.clear();
   joins_.clear();
+  join_urls_ = 0;
   bundle_due_ = kNever;
   return bundle;
 }

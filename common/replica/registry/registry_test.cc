@@ -42,121 +42,29 @@ struct RegistryFixture {
   std::map<std::string, std::string> rows;  // the store's meta
 };
 
-// Left out, it is the default: sent on, a zero would be read as that.
-TEST(Registration, ATtlOfZeroIsMalformed) {
-  std::string bytes;
-  PutRegistration(bytes, Make(1, "l1"));
-  Registration read;
-  ASSERT_TRUE(ReadRegistration(bytes, read));
-  bytes.append("\x48\x00", 2);
-  EXPECT_FALSE(ReadRegistration(bytes, read));
-}
-
 std::string Encoded(const Registration& registration) {
   std::string bytes;
   PutRegistration(bytes, registration);
   return bytes;
 }
 
-// Releases without zones decode these bytes as `opaque`, and so store and forward all of them.
-TEST(Registration, TheZoneIsEncodedAsAFragmentOfTheMetricsUrl) {
-  for (const std::string url : {"", "http://h:2", "unix:///run/a#zone=b"}) {
-    Registration zoned = Make(1, "l1");
-    zoned.metrics_url = url;
-    zoned.zone = "eu-west_1.A";
-    Registration opaque = Make(1, "l1");
-    opaque.metrics_url = url + "#zone=eu-west_1.A";
-    EXPECT_EQ(Encoded(zoned), Encoded(opaque));
-    Registration read;
-    ASSERT_TRUE(ReadRegistration(Encoded(zoned), read));
-    EXPECT_EQ(read, zoned);
-  }
-}
-
-TEST(Registration, ReadDefaultsAreAFragmentBeforeTheZone) {
-  Registration sent = Make(1, "l1");
-  sent.zone = "a";
-  Registration opaque = sent;
-  opaque.metrics_url = "#reads=0,1:500000,2,3";
-  for (const ReadMode mode : kReadModes) sent.read_defaults.emplace_back().mode = mode;
-  sent.read_defaults[1].max_staleness = 500 * kMillisecond;
-  EXPECT_EQ(Encoded(sent), Encoded(opaque));
-  Registration read;
-  ASSERT_TRUE(ReadRegistration(Encoded(sent), read));
-  EXPECT_EQ(read, sent);
-  for (const char* malformed : {"", "4", "0,", "00", "1:", "1:x", "0;0", "-1"}) {
-    opaque.metrics_url = std::string("#reads=") + malformed;
-    ASSERT_TRUE(ReadRegistration(Encoded(opaque), read));
-    EXPECT_EQ(read, opaque) << malformed;
-  }
-}
-
-TEST(Registration, ScopesAreAFragmentBeforeTheReadDefaults) {
-  Registration sent = Make(1, "l1");
-  Registration opaque = sent;
-  opaque.metrics_url = "#scopes=0,77#reads=0,2";
-  sent.read_defaults.resize(2);
-  sent.read_defaults[1].mode = ReadMode::kSerializable;
-  sent.read_defaults[1].scope = 77;
-  EXPECT_EQ(Encoded(sent), Encoded(opaque));
-  Registration read;
-  ASSERT_TRUE(ReadRegistration(Encoded(sent), read));
-  EXPECT_EQ(read, sent);
-  for (const char* malformed : {"", "1", "0,0", "1,2,3", "01,2", "1;2", "1,4294967296"}) {
-    opaque.metrics_url = std::string("#scopes=") + malformed + "#reads=0,2";
-    ASSERT_TRUE(ReadRegistration(Encoded(opaque), read));
-    EXPECT_EQ(read.metrics_url, std::string("#scopes=") + malformed);
-    EXPECT_EQ(Encoded(read), Encoded(opaque));
-  }
-}
-
-TEST(Registration, UrlsWithANamespaceTravelInTheMetricsUrlAsFarAsTheyFit) {
-  Registration sent = Make(1, "l1");
-  sent.client_urls = {"http://h:1", "http://h:2", "http://h:3", "unix://s"};
-  sent.read_defaults.resize(4);
-  for (std::size_t i = 1; i < 4; ++i) sent.read_defaults[i].namespace_kind = 34 + i;
-  SeparateNamespaces(sent);
-  Registration opaque = Make(1, "l1");
-  opaque.client_urls = {"http://h:1"};
-  opaque.metrics_url = "#namespaces=z=http://h:2,10:3,11=unix://s#reads=0";
-  EXPECT_EQ(Encoded(sent), Encoded(opaque));
-  Registration read;
-  ASSERT_TRUE(ReadRegistration(Encoded(sent), read));
-  EXPECT_EQ(read, sent);
-  for (const char* malformed : {"", "z", "z:1", "Z=a", "z=h:1,y=h:2", "z=a,"}) {
-    opaque.metrics_url = std::string("#namespaces=") + malformed;
-    ASSERT_TRUE(ReadRegistration(Encoded(opaque), read));
-    EXPECT_EQ(read, opaque);
-  }
-  for (std::uint64_t port = 23'000; port < 23'100; ++port) {
-    sent.client_urls.push_back("https://proxy-1.example.com:" + std::to_string(port));
-    sent.read_defaults.emplace_back().namespace_kind = UINT64_MAX - port;
+TEST(Registration, UrlsWithANamespaceAreSeparatedUpToTheirLimit) {
+  Registration sent = Make(1, "l\xff");
+  sent.metrics_url = "unix:///run/a#zone=b";
+  sent.read_defaults.emplace_back().scope = 7;
+  for (std::uint64_t kind = 1; kind <= kRegistrationNamespaceUrlsMax + 1; ++kind) {
+    sent.client_urls.emplace_back(kRegistrationUrlBytesMax, 'u');
+    sent.read_defaults.emplace_back().namespace_kind = kind;
   }
   SeparateNamespaces(sent);
+  EXPECT_EQ(sent.client_urls.size(), 1U);
+  EXPECT_EQ(sent.namespace_urls.size(), kRegistrationNamespaceUrlsMax);
   EXPECT_EQ(CheckRegistration(sent), "");
-  EXPECT_GE(sent.namespace_urls.size(), 20U);
-}
-
-TEST(Registration, AFragmentThatIsNoZoneNameStaysInTheMetricsUrl) {
-  for (const std::string& name : {std::string(), std::string("a b"), std::string(64, 'z')}) {
-    Registration sent = Make(1, "l1");
-    sent.metrics_url = "http://h:2#zone=" + name;
-    Registration read;
-    ASSERT_TRUE(ReadRegistration(Encoded(sent), read));
-    EXPECT_EQ(read, sent);
-    EXPECT_EQ(CheckRegistration(read), "");
-  }
-}
-
-TEST(Registration, TheZoneCountsTowardsTheLengthOfTheMetricsUrl) {
-  Registration r = Make(1, "l1");
-  r.metrics_url = std::string(kRegistrationUrlBytesMax - 7, 'u');
-  r.zone = "a";
-  EXPECT_EQ(CheckRegistration(r), "");
-  r.zone = "ab";
-  EXPECT_EQ(CheckRegistration(r), "the metrics address is too long");
-  r.zone = "#";
-  EXPECT_EQ(CheckRegistration(r), "an invalid zone name");
+  Registration read;
+  ASSERT_TRUE(ReadRegistration(Encoded(sent), read));
+  EXPECT_EQ(read, sent);
+  sent.namespace_urls.emplace_back();
+  EXPECT_FALSE(ReadRegistration(Encoded(sent), read));
 }
 
 TEST(Registry, AZoneReachesTheRowsAndTheProxies) {

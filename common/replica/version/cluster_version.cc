@@ -4,15 +4,21 @@
 #include <cstdint>
 
 #include "common/base/coding.h"
-#include "common/replica/registry/registry.h"
+#include "common/base/control_entry.h"
+#include "control.pb.h"
 
 namespace coppice::replica {
 namespace {
 
-constexpr std::uint32_t kClusterVersionField = 4;
-constexpr std::uint32_t kVersionDeltaField = 7;
 constexpr std::uint8_t kNodeListed = 1;
 constexpr std::uint8_t kNodeUnverified = 2;
+
+// Returns an empty record if the payload is malformed.
+control::VersionRecord ParseVersionRecord(std::string_view payload) {
+  control::VersionRecord record;
+  if (!record.ParseFromArray(payload.data(), static_cast<int>(payload.size()))) record.Clear();
+  return record;
+}
 
 bool ReadClusterVersion(std::string_view bytes, ClusterVersion& out) {
   WireReader reader(bytes);
@@ -46,13 +52,6 @@ bool ReadVersionDelta(std::string_view bytes, VersionDelta& out) {
     if ((flags & kNodeListed) != 0) node = NodeVersion{version, (flags & kNodeUnverified) != 0};
   }
   return true;
-}
-
-// The registry skips the field, and sees the expiry of a node that does not exist.
-std::string AsRegistryNoOp(std::uint32_t field, std::string_view body) {
-  std::string payload = EncodeRegistryChange(RegistryExpire{NodeId(0), 1});
-  PutBytesField(payload, field, body);
-  return payload;
 }
 
 }  // namespace
@@ -96,7 +95,8 @@ MinorVersion VersionForPeerUrls(std::span<const std::string> urls) {
 }
 
 std::string EncodeClusterVersion(const ClusterVersion& version) {
-  std::string body;
+  control::VersionRecord record;
+  std::string& body = *record.mutable_complete();
   PutLe(body, version.term.value());
   PutLe(body, version.storage);
   PutLe(body, version.downgrade);
@@ -109,21 +109,17 @@ std::string EncodeClusterVersion(const ClusterVersion& version) {
     PutLe(body, static_cast<std::uint32_t>(version.unverified.size()));
     for (const NodeId id : version.unverified) PutLe(body, id.value());
   }
-  return AsRegistryNoOp(kClusterVersionField, body);
+  return std::string(kControlPrefix) + record.SerializeAsString();
 }
 
 bool DecodeClusterVersion(std::string_view payload, ClusterVersion& out) {
   out = {};
-  const bool valid = ForEachField(
-      payload, [](std::uint32_t, std::uint64_t) { return true; },
-      [&out](std::uint32_t field, std::string_view bytes) {
-        return field != kClusterVersionField || ReadClusterVersion(bytes, out);
-      });
-  return valid && out.decided();
+  return ReadClusterVersion(ParseVersionRecord(payload).complete(), out) && out.decided();
 }
 
 std::string EncodeVersionDelta(const VersionDelta& delta) {
-  std::string body;
+  control::VersionRecord record;
+  std::string& body = *record.mutable_delta();
   for (const auto& [id, node] : delta) {
     std::uint8_t flags = node ? kNodeListed : 0;
     if (node && node->unverified) flags |= kNodeUnverified;
@@ -131,17 +127,12 @@ std::string EncodeVersionDelta(const VersionDelta& delta) {
     PutLe(body, node ? node->version : kUnknownVersion);
     PutLe(body, flags);
   }
-  return AsRegistryNoOp(kVersionDeltaField, body);
+  return std::string(kControlPrefix) + record.SerializeAsString();
 }
 
 bool DecodeVersionDelta(std::string_view payload, VersionDelta& out) {
   out.clear();
-  const bool valid = ForEachField(
-      payload, [](std::uint32_t, std::uint64_t) { return true; },
-      [&out](std::uint32_t field, std::string_view bytes) {
-        return field != kVersionDeltaField || ReadVersionDelta(bytes, out);
-      });
-  return valid && !out.empty();
+  return ReadVersionDelta(ParseVersionRecord(payload).delta(), out) && !out.empty();
 }
 
 }  // namespace coppice::replica

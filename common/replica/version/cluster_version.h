@@ -50,9 +50,9 @@ using ClusterVersionPtr = std::shared_ptr<const ClusterVersion>;
 // Returns the storage version of a member with these peer URLs.
 MinorVersion VersionForPeerUrls(std::span<const std::string> urls);
 
-// The encoding is the payload of a kRegistry entry that leaves the registry unchanged.
+// The encoding is the payload of a ControlKind::kClusterVersion entry.
 std::string EncodeClusterVersion(const ClusterVersion& version);
-// Returns false if the payload is malformed or is another kind of registry change.
+// Returns false if the payload is malformed or is of another kind.
 bool DecodeClusterVersion(std::string_view payload, ClusterVersion& out);
 
 // The same for a delta.

@@ -51,6 +51,10 @@ class VersionKeeper {
   Time NextDeadline() const;
 
   Term term() const { return term_; }
+  // The cluster version, counting a downgrade that is not yet applied.
+  MinorVersion Lowest(MinorVersion applied) const {
+    return downgrade_.value_or(0) != 0 ? *downgrade_ : applied;
+  }
 
  private:
   struct Report {

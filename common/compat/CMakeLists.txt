@@ -1,0 +1,4 @@
+# The library `replica` builds the sources.
+coppice_test(compat_test
+  SOURCES url_fragments_test.cc
+  DEPS replica)
