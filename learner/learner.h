@@ -87,6 +87,7 @@ class Learner final : private links::Lookout::Owner {
   io::TransportOptions SurveyTransport() const;
 
   Time served_at() const override { return tail_->heard_at(); }
+  bool auth_enabled() const override { return auth::IsEnabled(tier_->core().rules()); }
   void OnConfirmed() override;
   Time log_differed_at() const override { return tail_->other_history_at(); }
   std::vector<links::Lookout::Place> Places() const override;

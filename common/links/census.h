@@ -2,6 +2,7 @@
 
 #include <cstddef>
 #include <cstdint>
+#include <optional>
 #include <span>
 #include <string>
 #include <vector>
@@ -28,6 +29,7 @@ struct Sighting {
   Index applied{};
   Time fresh_as_of = 0;  // it has applied what was committed by then, on our clock; 0: unknown
   replica::Lineage lineage{};
+  std::optional<bool> auth_enabled{};  // as io::Hello::auth_enabled
 };
 
 constexpr Micros kUnservedAfter = 10 * kSecond;  // longer than an election takes
@@ -42,6 +44,7 @@ struct Standing {
   bool log_differs = false;    // while unserved, a voter lacked an entry that the learner has
   Index committed{};           // an entry of its history...
   Time committed_by = kNever;  // ...and since when it is known
+  bool auth_enabled = false;   // in the newest users and roles that it has of that cluster
 };
 
 // Tally counts distinct nodes in three ways.
@@ -61,6 +64,7 @@ struct HistoryGroup {
   const Sighting* voter = nullptr;  // any one
   std::vector<const Sighting*> members{};
   Tally share{};
+  std::optional<bool> auth_enabled{};  // true if any member says so, because the others may lag
 };
 
 struct Census {

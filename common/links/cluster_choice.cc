@@ -145,6 +145,12 @@ Choice Adopt(const Standing& own, const Census& census, const HistoryGroup& grou
                     "stop it if it is the wrong cluster",
                     Describe({&group})));
   }
+  if (own.auth_enabled && !group.auth_enabled.value_or(true)) {
+    return Wait(
+        fmt::format("{} has authentication disabled, unlike this node's cluster: restore a backup "
+                    "that has the users, or run `etcdctl auth enable` at its voters. {}",
+                    Describe({&group}), kToFollowIt));
+  }
   const bool formed = group.has_leader || group.lineage.last.index != Index();
   const bool certain =
       Succeeds(group, census.own) || (formed && IsMost(group.share.nodes, census.asked.nodes));

@@ -58,6 +58,7 @@ void Lookout::UpdateStanding() {
   }
   standing_.has_history =
       owner_.served_at() != 0 || lineage.last.index != Index() || !lineage.terms->empty();
+  standing_.auth_enabled = owner_.auth_enabled();
   standing_.unserved = !IsServed();
   standing_.deserted = now - std::max(ServedAt(), own_voter_seen_at_) >= kDesertedAfter;
   standing_.log_differs = standing_.unserved && owner_.log_differed_at() > owner_.served_at();

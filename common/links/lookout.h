@@ -28,6 +28,8 @@ class Lookout final : private Survey::Observer {
     virtual Time served_at() const = 0;
     // When a voter last turned out to lack an entry that this learner has; 0: never.
     virtual Time log_differed_at() const { return 0; }
+    // As Standing::auth_enabled.
+    virtual bool auth_enabled() const { return false; }
     // The addresses of --upstream and of the registered voters, each once.
     virtual std::vector<Place> Places() const = 0;
     // The affiliation is no longer provisional.

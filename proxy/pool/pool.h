@@ -49,6 +49,7 @@ class Pool final : public links::Backend::Observer, private links::Lookout::Owne
     virtual void OnTick() = 0;  // every 100 ms
     // Whether a request should leave `backend`, which does not serve, for another one.
     virtual bool ShouldLeave(const api::Replier& replier, const Backend& backend) const = 0;
+    virtual bool auth_enabled() const { return false; }  // in the newest rules from a backend
   };
 
   using WatchHome = proxy::WatchHome;
@@ -164,6 +165,7 @@ class Pool final : public links::Backend::Observer, private links::Lookout::Owne
   void GiveUpDeposed();
 
   Time served_at() const override { return served_at_; }
+  bool auth_enabled() const override { return owner_.auth_enabled(); }
   std::vector<links::Lookout::Place> Places() const override;
   bool OnReplaced(const links::Replacement& replacement) override;
 

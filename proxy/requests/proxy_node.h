@@ -85,6 +85,7 @@ class ProxyNode final : public api::Node,
   void OnTick() override { hedger_.Probe(*this); }
   void OnLost(std::vector<links::Unanswered> left) override;
   bool ShouldLeave(const api::Replier& replier, const Backend& backend) const override;
+  bool auth_enabled() const override { return check_.enabled(); }
   void OnRules(std::uint64_t connection, std::string_view update) override;
   void OnConnectionLost(std::uint64_t connection) override { check_.ConnectionLost(connection); }
 

@@ -38,6 +38,7 @@ std::uint64_t RandomNonce() {
 Hello CurrentHello(const TransportOptions& options) {
   Hello hello = options.hello;
   if (options.replaced_cluster) hello.replaced_cluster = options.replaced_cluster();
+  if (options.gate != nullptr) hello.auth_enabled = options.gate->auth_enabled();
   return hello;
 }
 

@@ -21,6 +21,9 @@ class PeerGate {
 
   void SetEnforced(bool enforced) { enforced_.store(enforced); }
   bool enforced() const { return enforced_.load(); }
+  // For Hello::auth_enabled. Unlike enforced(), it ignores entries that are not yet applied.
+  void SetAuthEnabled(bool enabled) { auth_enabled_.store(enabled); }
+  bool auth_enabled() const { return auth_enabled_.load(); }
 
   // Returns Hello::unverified for a node that has dialed us. `local`: over loopback or a unix
   // socket. `proves`: this connection needs the peer secret or a certificate.
@@ -37,6 +40,7 @@ class PeerGate {
  private:
   const bool verifies_all_;
   std::atomic<bool> enforced_{false};
+  std::atomic<bool> auth_enabled_{false};
   std::atomic<Time> next_audit_{0};
   std::atomic<std::uint64_t> unlogged_{0};
 };

@@ -37,6 +37,7 @@ void PeerAdmission::Installing(const mvcc::Generation& snapshot) {
 
 void PeerAdmission::Applied(Index applied, const auth::Rules* rules) {
   const bool was_enabled = std::exchange(enabled_, auth::IsEnabled(rules));
+  if (options_.gate != nullptr && enabled_ != was_enabled) options_.gate->SetAuthEnabled(enabled_);
   Enforce(enabled_ || applied < last_enable_);
   if (enabled_ && !was_enabled && options_.port_unprotected) {
     COPPICE_LOG(kWarn,

@@ -102,6 +102,7 @@ class ReplicaCore final : public CorePort, private io::TurnTask {
   TailServer& tail() { return tail_; }
   ReadLeases& read_leases() { return read_leases_; }
   const replica::Registry& registry() const { return machine_.registry(); }
+  const auth::Rules* rules() const { return machine_.rules().get(); }
   const FactsBoard& board() const { return board_; }
   const replica::ReadGate& gate() const { return gate_; }
   Index applied() const { return applier_.applied(); }

@@ -12,7 +12,7 @@ import time
 import harness
 from harness import etcdctl, eventually
 from support import auth_cluster
-from support.auth_client import BAD_TOKEN, NO_USER, Gateway, Refused, cancel_reason, expect, prefix
+from support.auth_client import BAD_TOKEN, NO_USER, Gateway, Refused, cancel_reason, expect, password_of, prefix
 
 VOTERS = ["v1", "v2", "v3"]
 FOLLOW_S = 90
@@ -99,20 +99,46 @@ def try_listing(client):
         return None
 
 
-def recreate_with_auth(cluster):
+def await_refusal(cluster, names):
+    for name in names:
+        eventually(lambda: "has authentication disabled" in cluster.log_text(name).split("listening for clients")[-1],
+                   FOLLOW_S)
+        assert "cancels its watches" not in cluster.log_text(name)
+        assert cluster.client(name).status("Range", key=b"k", serializable=True)[0] != 0, name
+
+
+def recreate_with_auth(cluster, waiting=()):
     replace_voters(cluster)
+    await_refusal(cluster, waiting)
     eventually(lambda: cluster.client("v1").status("RoleAdd", name="any")[0] == 0)  # needs the cluster version
     return cluster.enable()
 
 
 def a_recreated_cluster_refuses_old_tokens(cluster):
+    """It is followed only once it has authentication too."""
     token = cluster.enable().token
-    check_switch(cluster, lambda name: cluster.client(name, token), lambda: recreate_with_auth(cluster))
+    check_switch(cluster, lambda name: cluster.client(name, token), lambda: recreate_with_auth(cluster, ["l1", "p1"]))
     for name in ("l1", "l2", "p1"):
         client = cluster.client(name, token)
         expect(client.status("Range", key=b"k", serializable=True), BAD_TOKEN, name)
         response = client.stream("Watch", create_request=prefix(b"k/")).next()
         expect(response.get("cancel_reason"), cancel_reason(BAD_TOKEN), name)
+
+
+def empty_voters_are_refused_until_a_backup_with_the_users_is_restored(cluster):
+    root = cluster.enable()
+    fill(root, b"old", 3)
+    saved = listing(root)
+    backup = f"{cluster.folder}/backup.db"
+    etcdctl(cluster.node("v1").client, "--user=root:" + password_of("root"), "snapshot", "save", backup)
+    cluster.stop(["l1"])
+    replace_voters(cluster)
+    cluster.start("l1")
+    await_refusal(cluster, ["l1", "p1"])
+    replace_voters(cluster, lambda name: cluster.restore(name, backup))
+    token = cluster.client("v1").call("Authenticate", name="root", password=password_of("root"))["token"]
+    for name in ("l1", "p1"):
+        expect(first_listing(cluster, name, token), saved, name)
 
 
 def a_recreated_cluster_enables_authentication(cluster):
@@ -244,7 +270,8 @@ def main():
     short = [a_recreated_cluster_refuses_old_tokens, a_recreated_cluster_enables_authentication,
              the_voters_return_to_a_disk_image]
     long = [one_backup_is_restored_twice, a_stray_voter_changes_nothing, the_voters_are_restored_on_new_hosts,
-            a_forced_survivor_is_followed_although_it_is_no_upstream, a_dead_upstream_only_delays_the_switch]
+            a_forced_survivor_is_followed_although_it_is_no_upstream, a_dead_upstream_only_delays_the_switch,
+            empty_voters_are_refused_until_a_backup_with_the_users_is_restored]
     results.each(long if "long" in sys.argv else short, through=on_new_cluster)
     return results.close()
 
