@@ -139,6 +139,17 @@ TEST_F(FragmentsInRegistry, UrlsThatARelayDroppedReturnAfterTheUpgrade) {
   EXPECT_EQ(Record().version, version) << "as after a replay by 0.16, which must take the expiry";
 }
 
+TEST_F(FragmentsInRegistry, AnUpgradedNodeTakesItsNameAtOnceAlthoughItHasMoreUrls) {
+  Join(AfterPreviousRelease(SentTo(kPreviousVersion, Proxy(500))));
+  Registration restarted = Proxy(500);
+  restarted.id = NodeId(2);
+  restarted.boot = 1;
+  Registration elsewhere = restarted;
+  elsewhere.namespace_urls[1].url = "http://other:4";
+  EXPECT_EQ(Join(elsewhere), 0U);
+  EXPECT_EQ(Join(restarted), 1U);
+}
+
 TEST(ControlEntries, KeepTheBytesThatThePreviousReleaseLogs) {
   using namespace std::string_literals;
   const std::string complete = EncodeClusterVersion(replica::ClusterVersion{Term(3)});

@@ -32,8 +32,13 @@ Micros SilenceOfStopped(const Registration& node) {
 // addresses show that only in a cluster on one host.
 bool TakesOverAddresses(const Registry& registry, const Registration& join,
                         const Registration& holder) {
+  // A record that has passed through an earlier release has only the first namespaced URLs.
+  const auto& [a, b] = std::tie(join.namespace_urls, holder.namespace_urls);
+  const auto ends = std::ranges::mismatch(a, b);
+  const bool same_namespaces =
+      a.empty() == b.empty() && (ends.in1 == a.end() || ends.in2 == b.end());
   if (join.client_urls != holder.client_urls || join.peer_urls != holder.peer_urls ||
-      join.metrics_url != holder.metrics_url || join.namespace_urls != holder.namespace_urls) {
+      join.metrics_url != holder.metrics_url || !same_namespaces) {
     return false;
   }
   const auto is_local = [](const auto& node) { return HasOnlyLocalUrls(node.second.registration); };

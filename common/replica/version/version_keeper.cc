@@ -3,6 +3,8 @@
 #include <algorithm>
 #include <utility>
 
+#include "common/base/control_entry.h"
+
 namespace coppice::replica {
 namespace {
 
@@ -33,11 +35,11 @@ void VersionKeeper::SetDowngrade(MinorVersion target) {
 
 // A proposal can be out of date by the time it is applied, so its nodes are compared again.
 void VersionKeeper::Applied(std::string_view payload) {
-  if (VersionDelta delta; DecodeVersionDelta(payload, delta)) {
-    for (const auto& [id, node] : delta) NodeChanged(id);
-  } else if (ClusterVersion record; DecodeClusterVersion(payload, record)) {
-    MembersChanged();
-  }
+  const ControlKind kind = ControlKindOf(payload);
+  if (kind == ControlKind::kClusterVersion) MembersChanged();
+  VersionDelta delta;
+  if (kind != ControlKind::kVersionDelta || !DecodeVersionDelta(payload, delta)) return;
+  for (const auto& [id, node] : delta) NodeChanged(id);
 }
 
 void VersionKeeper::NodeChanged(NodeId id) {
