@@ -29,6 +29,7 @@ Watches::Options WatchOptions(const ProxyLoop::Settings& settings, api::Meter& m
   Watches::Options options = settings.watches;
   options.rate_limits = settings.frontend.load.limits;
   options.meter = &meter;
+  options.compacted = replica::CompactedWatches::AddTo(*settings.node.metrics);
   return options;
 }
 

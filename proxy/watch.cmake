@@ -15,6 +15,7 @@ coppice_library(proxy_watch
 coppice_test(proxy_watch_test
   SOURCES
     watch/cancellations_test.cc
+    watch/compacted_starts_test.cc
     watch/feeds_test.cc
     watch/mux_groups_test.cc
     watch/watch_fan_out_test.cc

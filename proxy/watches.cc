@@ -62,7 +62,8 @@ Watches::Watches(io::Loop& loop, ProxyNode& node, Options options)
       options_(std::move(options)),
       mux_({.rings_bytes = options_.buffer_bytes,
             .pause_min = options_.loops > 1 ? kLoopRoundTrip : 0,
-            .memory = options_.events},
+            .memory = options_.events,
+            .compacted = options_.compacted},
            *this),
       turns_(loop, *this) {
   if (Watches* const home = options_.home) {

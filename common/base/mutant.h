@@ -116,6 +116,9 @@ enum class Mutant : std::uint8_t {
   kNewestLoginFirst,       // logins that have waited long go behind newer ones
   kStartCanceledCall,      // a LeaseRevoke starts although its client has canceled it
   kTrustNewConnection,     // an attached cluster serves from a new connection without a comparison
+  kForgetDelete,           // a sweep erases a tombstone without recording it
+  kMergeToOlderDelete,     // ...or joins two ranges of its table at the older revision
+  kSkipDeleteFloor,        // ...or a store trusts a table that lacks deletes
   kEnd,
 };
 

@@ -39,6 +39,8 @@ coppice_library(mvcc
     values.cc
     views.cc
     write_behind_engine.cc
+    deletes/delete_table.cc
+    deletes/key_revisions.cc
     index/btree.cc
     index/btree_node.cc
     index/btree_read.cc
@@ -146,6 +148,10 @@ coppice_test(mvcc_resize_test
 
 coppice_test(mvcc_key_usage_test
   SOURCES key_usage_test.cc
+  DEPS mvcc_testing)
+
+coppice_test(mvcc_deletes_test
+  SOURCES deletes/delete_table_test.cc deletes/key_revisions_test.cc
   DEPS mvcc_testing)
 
 coppice_test(mvcc_stamps_test

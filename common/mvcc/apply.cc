@@ -182,6 +182,7 @@ Error BatchWriter::Run(const CompactOp& op, CommandResult& out) {
   after_.compact_revision = op.revision;
   compactions_.push_back(op.revision);
   WriteMeta(std::string(kMetaCompact), EncodeRevision(op.revision));
+  meta_.push_back(after_.deletes.Row(after_.compact_revision, after_.revision));
   out.value.emplace<CompactResult>();
   return Error::kNone;
 }
@@ -341,7 +342,7 @@ void BatchWriter::Stage(const AttachOp& op, Attachment& next) {
   }
 }
 
-// The compaction gets no hash, as the rows that it released never arrived.
+// The compaction gets no hash, as the rows that it released never arrived. Nor did its deletes.
 void BatchWriter::EndLoad(Revision revision, Attachment& next) {
   loaded_ = after_.revision =
       std::max({after_.revision, revision, next.staged_revision, next.staged_compaction});
@@ -349,6 +350,10 @@ void BatchWriter::EndLoad(Revision revision, Attachment& next) {
     after_.compact_revision = next.staged_compaction;
     WriteMeta(std::string(kMetaCompact), EncodeRevision(after_.compact_revision));
   }
+  if (!COPPICE_MUTANT(kSkipDeleteFloor)) {
+    after_.deletes.floor = std::max(after_.deletes.floor, after_.compact_revision);
+  }
+  meta_.push_back(after_.deletes.Row(after_.compact_revision, after_.revision));
   next.staged_revision = next.staged_compaction = 0;
   next.staged_sub = 0;
 }
@@ -370,6 +375,7 @@ RowId BatchWriter::NextId() const {
 const Record* BatchWriter::Insert(const RecordPtr& record) {
   // Later operations of the batch may read the row of a put, but never that of a tombstone.
   if (!large() || !record->tombstone()) rows_.push_back(RowWrite(*record, buffers_.Take()));
+  after_.deletes.tombstones += record->tombstone() ? 1 : 0;
   row_count_ += 1 + record->encoded_size() / kRowBytes;
   const Record* const before = tree_.Put(record);
   leases_.KeyChanged(before, *record);

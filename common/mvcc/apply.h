@@ -6,6 +6,7 @@
 #include <vector>
 
 #include "common/auth/rules.h"
+#include "common/mvcc/deletes/delete_table.h"
 #include "common/mvcc/discarded.h"
 #include "common/mvcc/lease_index.h"
 #include "common/mvcc/rows.h"
@@ -26,6 +27,7 @@ struct AppliedState {
   auth::RulesPtr rules;  // never null once the store is loaded
   AttachmentPtr attachment;
   StampWriter stamps;
+  DeleteMark deletes;
 };
 
 // The decoded payload of a kCommand entry.

@@ -88,6 +88,20 @@ TEST_F(AttachedTest, OnlyEtcdChangesKeysUntilTheCutoverWhichBringsTheLeases) {
   EXPECT_EQ(Keys(), "");
 }
 
+TEST_F(AttachedTest, ALoadHidesDeletesThroughItsCompaction) {
+  ASSERT_EQ(Mirror({Written("a", 2), Written("b", 3), Written("c", 4)}, 4), Error::kNone);
+  EXPECT_LT(store_.store().LastChange(Key("x"), 2, 4), 2);
+  Stage({Written("d", 10)});
+  EndLoad(10, /*compaction=*/9);
+  ASSERT_EQ(Mirror({Written("e", 11), Written("f", 12)}, 12), Error::kNone);
+  for (int start = 0; start < 2; ++start) {
+    EXPECT_EQ(store_.store().LastChange(Key("x"), 5, 12), 9);
+    EXPECT_LT(store_.store().LastChange(Key("x"), 10, 12), 10);
+    ASSERT_TRUE(store_.store().upkeep().Flush().ok());
+    store_.Reopen();
+  }
+}
+
 TEST_F(AttachedTest, ALoadSurvivesARestartAndShowsAllAtOnce) {
   ASSERT_EQ(Mirror({Written("a", 2), Written("b", 3), Written("c", 4)}), Error::kNone);
   Stage({Written("d", 7), Written("e", 9)}, /*erase=*/{"a", "b"});

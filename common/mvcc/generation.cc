@@ -114,6 +114,7 @@ StatusOr<std::unique_ptr<GenerationImpl>> GenerationImpl::Load(std::unique_ptr<K
   COPPICE_RETURN_IF_ERROR(CheckFormat(*loaded->engine));
   COPPICE_RETURN_IF_ERROR(LoadMeta(*loaded));
   COPPICE_RETURN_IF_ERROR(loaded->state.stamps.Load(*loaded->engine));
+  COPPICE_RETURN_IF_ERROR(loaded->deletes.Load(*loaded->engine));
   COPPICE_ASSIGN_OR_RETURN(loaded->state.rules,
                            auth::LoadRules([&](auto prefix, const auto& visit) {
                              return loaded->ScanMeta(prefix, visit);
@@ -121,6 +122,7 @@ StatusOr<std::unique_ptr<GenerationImpl>> GenerationImpl::Load(std::unique_ptr<K
   LoadProgress unobserved;
   COPPICE_RETURN_IF_ERROR(
       LoadRows(*loaded, options.Current(), progress != nullptr ? *progress : unobserved));
+  loaded->state.deletes = loaded->deletes.FinishLoad(loaded->state.compact_revision);
   loaded->ring.Reset(loaded->state.revision + 1);
   return loaded;
 }

@@ -34,15 +34,18 @@ struct Sweep {
 
 // GenerationImpl is what a store holds from one Install to the next: the engine, the index over
 // it, recent events, and how far each of them is. Every published view shares it.
-// Thread: `ring`, Flush and the atomics by any, `engine` as KvEngine says. The rest is for the
-// store's writer, and before Install for whoever prepares the generation.
+// Thread: `ring`, Flush and the atomics by any, `engine` and `deletes` as they say. The rest is for
+// the store's writer, and before Install for whoever prepares the generation.
 struct GenerationImpl final : Generation {
   // Reads all rows. Of the values it keeps as many as their budget allows. Errors: Store::Open's.
   static StatusOr<std::unique_ptr<GenerationImpl>> Load(std::unique_ptr<KvEngine> from,
                                                         const StoreOptions& options,
                                                         LoadProgress* progress = nullptr);
   GenerationImpl(std::unique_ptr<KvEngine> from, const StoreOptions& options)
-      : engine(std::move(from)), tree(nodes, options.values.value_min), ring(options.ring_bytes) {}
+      : engine(std::move(from)),
+        tree(nodes, options.values.value_min),
+        ring(options.ring_bytes),
+        deletes(options.delete_table_bytes) {}
 
   MemoryUse Memory() const;  // as of the trees' last Commit or Settle
   // The same if the trees had these sizes, and the lease index had `unattached` more keys.
@@ -64,6 +67,7 @@ struct GenerationImpl final : Generation {
   Tree tree;
   LeaseIndex leases{nodes};
   EventRing ring;
+  DeleteTable deletes;
   AppliedState state;
   Sweep sweep;
   ClockHand hand;

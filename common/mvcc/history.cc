@@ -276,6 +276,26 @@ Error ScanHistory(const StoreState& store, Revision from, Revision to, std::size
   return Error::kNone;
 }
 
+// A sweep keeps each key's last version through its compaction, or records that it was a delete.
+// It records that before a view lacks the tombstone, so the table is read after the view is taken.
+Revision LastChange(const StoreState& store, const KeyRange& range, Revision from,
+                    Revision through) {
+  constexpr int kVisitedKeysMax = 32 << 10;  // about half a millisecond
+  const ViewTable::Guest guest = store.Visit();
+  const PublishedView& view = guest.view();
+  if (view.revision < through) return through;
+  // A version through the view's compaction may hide an erased one.
+  const Revision hiding = std::max(through, view.compact_revision);
+  Revision last = std::max(view.delete_floor, view.generation->deletes.Newest(range));
+  Iterator it = Iterator::ChangedAfter(view.tree(), std::max(last, from - 1));
+  int visited = 0;
+  for (it.Seek(range.begin); last < through && it.valid() && !Beyond(range, it.key()); it.Next()) {
+    if (++visited > kVisitedKeysMax) return last >= from ? last : through;
+    last = std::max(last, VersionAt(it.slot(), hiding).id.main);
+  }
+  return std::min(last, through);
+}
+
 Error LoadPredecessors(const StoreState& store, std::vector<EventBatchPtr>& batches,
                        const HistoryLimit& limit) {
   // As long as the visit takes, nothing is erased that its view has not compacted.

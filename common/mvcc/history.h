@@ -13,6 +13,8 @@ Error LookUpHistory(const StoreState& store, const RangeHistoryOp& op, Revision 
 Error ScanHistory(const StoreState& store, Revision from, Revision to, std::size_t rows_max,
                   bool with_prev, std::vector<EventBatchPtr>& out, Revision& next,
                   const HistoryLimit& limit);
+Revision LastChange(const StoreState& store, const KeyRange& range, Revision from,
+                    Revision through);
 Error LoadPredecessors(const StoreState& store, std::vector<EventBatchPtr>& batches,
                        const HistoryLimit& limit);
 

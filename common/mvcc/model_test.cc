@@ -31,17 +31,24 @@ int FromEnv(const char* name, int otherwise) {
   return value == nullptr ? otherwise : std::atoi(value);
 }
 
+constexpr std::size_t kLargeTable = 4U << 20;
+
 class Comparison {
  public:
-  Comparison(std::unique_ptr<testing::Place> place, std::uint64_t seed, ValueBudget values)
+  Comparison(std::unique_ptr<testing::Place> place, std::uint64_t seed, ValueBudget values,
+             std::size_t delete_table_bytes)
       : generator_(seed, 6000),
-        harness_(std::move(place), {.ring_bytes = 200'000, .values = values}) {}
+        harness_(
+            std::move(place),
+            {.ring_bytes = 200'000, .delete_table_bytes = delete_table_bytes, .values = values}),
+        exact_(delete_table_bytes == kLargeTable) {}
 
   void Run(int operations) {
     while (operations > 0 && !::testing::Test::HasFatalFailure()) {
       operations -= ApplyBatch();
       CompareRead();
       if (rng().Chance(0.3)) harness_.store().upkeep().CollectGarbage();
+      CompareLastChange();
       if (rng().Chance(0.05)) CompareCursor();
       if (rng().Chance(0.05)) CompareRing();
       if (rng().Chance(0.02)) CompareHistory();
@@ -225,6 +232,20 @@ class Comparison {
         Error::kCompacted);
   }
 
+  // A table that has room is exact. Any other may only name a later revision.
+  void CompareLastChange() {
+    const Revision through = model_.compact_revision();
+    const KeyRange range = generator_.NextKeyRange();
+    if (through < 2 || range.Empty()) return;
+    const Revision from = rng().Between(std::max<Revision>(through - 2000, 2), through);
+    const auto in_range = [&range](const auto& change) { return range.Contains(change.kv.key); };
+    Revision expected = through;
+    while (expected >= from && std::ranges::none_of(model_.At(expected), in_range)) --expected;
+    const Revision last = std::max(harness_.store().LastChange(range, from, through), from - 1);
+    ASSERT_GE(last, expected);
+    ASSERT_TRUE(!exact_ || last == expected) << last << " instead of " << expected;
+  }
+
   void CompareAll() {
     for (const Revision revision : {Revision{0}, AnyRevision(), AnyRevision()}) {
       const RangeOp op{.range = testing::All(), .revision = revision};
@@ -236,16 +257,19 @@ class Comparison {
 
   Generator generator_;
   Harness harness_;
+  const bool exact_;
   Model model_;
   std::uint64_t commands_ = 0;
 };
 
 template <typename Place>
-void Compare(int operations, ValueBudget values = {}) {
+void Compare(int operations, ValueBudget values = {},
+             std::size_t delete_table_bytes = kLargeTable) {
   const int seeds = FromEnv("COPPICE_MVCC_SEEDS", 1);
   for (int seed = 1; seed <= seeds && !::testing::Test::HasFatalFailure(); ++seed) {
     SCOPED_TRACE("seed " + std::to_string(seed));
-    Comparison(std::make_unique<Place>(), static_cast<std::uint64_t>(seed), values)
+    Comparison(std::make_unique<Place>(), static_cast<std::uint64_t>(seed), values,
+               delete_table_bytes)
         .Run(FromEnv("COPPICE_MVCC_OPS", operations));
   }
 }
@@ -264,6 +288,11 @@ TEST(ModelMemory, StoreWithoutValuesInMemoryDoesWhatTheModelDoes) {
 
 TEST(ModelMemory, StoreWithFewValuesInMemoryDoesWhatTheModelDoes) {
   Compare<testing::MemoryPlace>(20'000, kFew);
+}
+
+TEST(ModelMemory, StoreWithATinyDeleteTableDoesWhatTheModelDoes) {
+  Compare<testing::MemoryPlace>(10'000, {}, 0);
+  Compare<testing::MemoryPlace>(20'000, {}, 600);
 }
 
 TEST(ModelRocksDb, StoreDoesWhatTheModelDoes) {

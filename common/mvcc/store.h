@@ -208,8 +208,9 @@ struct ValueFigures {
 };
 
 struct StoreOptions {
-  std::size_t ring_bytes = 64U << 20;  // recent EventBatches kept for watchers
-  int loops = 1;                       // loops that will read (ids 0..loops-1)
+  std::size_t ring_bytes = 64U << 20;         // recent EventBatches kept for watchers
+  int loops = 1;                              // loops that will read (ids 0..loops-1)
+  std::size_t delete_table_bytes = 4U << 20;  // see DeleteTable
   ValueBudget values{};
   // How many compactions' hashes are remembered. If any, the owner must call HashCompactions.
   std::size_t compaction_hashes = 0;
@@ -326,6 +327,10 @@ class Store {
   // range's own changes and not the length of the history. Any thread.
   virtual Error LookUpHistory(const RangeHistoryOp& op, Revision to, std::size_t rows_max,
                               RangeHistory& out, const HistoryLimit& limit = {}) const = 0;
+  // For a watch that starts at the compacted revision `from`. Returns a revision below `from` if no
+  // key of the range has changed in [from, through]. Otherwise, and in any doubt, it returns the
+  // last one of those at which a key may have changed. Bounded work in memory. Any thread.
+  virtual Revision LastChange(const KeyRange& range, Revision from, Revision through) const = 0;
 
   // Reads the values of predecessors that batches of the ring lack. Those that a compaction has
   // released are left out, as etcd leaves them out. Drops batches from the end if they are too much

@@ -71,6 +71,9 @@ class StoreImpl final : public Store {
                       RangeHistory& out, const HistoryLimit& limit) const override {
     return mvcc::LookUpHistory(state_, op, to, rows_max, out, limit);
   }
+  Revision LastChange(const KeyRange& range, Revision from, Revision through) const override {
+    return mvcc::LastChange(state_, range, from, through);
+  }
   Error LoadPredecessors(std::vector<EventBatchPtr>& batches,
                          const HistoryLimit& limit) const override {
     return mvcc::LoadPredecessors(state_, batches, limit);

@@ -47,6 +47,7 @@ void StoreState::Publish(Garbage garbage) {
   view->rows = generation_->engine.get();
   view->all_values = generation_->tree.held().heads == 0;
   view->value_bytes = generation_->tree.held().bytes;
+  view->delete_floor = state.deletes.floor;
   if (garbage.size() > 0) memory_ = generation_->Memory();
   view->memory = memory_;
   view->generation = generation_;

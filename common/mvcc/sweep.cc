@@ -109,13 +109,18 @@ bool SweepIndex(GenerationImpl& generation) {
       const Versions versions(it.slot());
       const std::size_t released = Released(versions, sweep.revision);
       while (sweep.collected < released && rows.size() < kCollectedMax) {
-        bytes += versions[sweep.collected].encoded_size() + kQuotaRowBytes;
-        rows.push_back(versions[sweep.collected++].id());
+        const Superseded& version = versions[sweep.collected++];
+        bytes += version.encoded_size() + kQuotaRowBytes;
+        rows.push_back(version.id());
+        if (version.tombstone()) generation.deletes.CountReleased(version.id().main);
       }
       // A key may have any number of versions. The next slice goes on with it, and the index
       // forgets them together.
       if (sweep.collected < released) break;
       if (released > 0) trims.push_back(TrimOf(it.key(), versions, released));
+      if (released > 0 && versions[released - 1].tombstone() && !COPPICE_MUTANT(kForgetDelete)) {
+        generation.deletes.Add(it.key(), versions[released - 1].id().main);
+      }
     }
     sweep.collected = 0;
     it.Next();
@@ -131,7 +136,19 @@ bool SweepIndex(GenerationImpl& generation) {
       tree.SetOlder(trim.key, Rebuilt(trim.keep));
     }
   }
+  generation.deletes.Trim(*tree.root());
+  if (!sweep.in_index) generation.deletes.EndSweep(sweep.revision);
   return !trims.empty();
+}
+
+Status StoreDeleteTable(GenerationImpl& generation) {
+  if (!generation.deletes.has_unstored()) return OkStatus();
+  const AppliedState& state = generation.state;
+  std::vector<KvEngine::Write> rows = generation.deletes.UnstoredRows();
+  rows.push_back(state.deletes.Row(state.compact_revision, state.revision));
+  COPPICE_RETURN_IF_ERROR(generation.Write(rows));
+  generation.deletes.Stored();
+  return OkStatus();
 }
 
 Status EraseReleased(GenerationImpl& generation) {

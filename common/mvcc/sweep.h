@@ -7,9 +7,11 @@ namespace coppice::mvcc {
 
 // The phases of Upkeep::CollectGarbage, one slice per call. Thread: the writer.
 
-// Moves the released versions of the next keys from the index to the sweep's queue. Returns whether
-// the index changed.
+// Moves the released versions of the next keys from the index to the sweep's queue, and records
+// their deletes. Returns whether the index changed.
 bool SweepIndex(GenerationImpl& generation);
+// Writes those records, unless that is done. No row may be erased before.
+Status StoreDeleteTable(GenerationImpl& generation);
 // Erases the oldest rows of that queue from the engine.
 // After a failure, such as a full disk, the next call tries the same rows.
 Status EraseReleased(GenerationImpl& generation);

@@ -78,7 +78,7 @@ bool Upkeep::CollectGarbage() {
     state_.Publish(std::move(garbage));
   }
   if (sweep.in_index) return true;
-  if (!EraseReleased(current).ok()) return false;
+  if (!StoreDeleteTable(current).ok() || !EraseReleased(current).ok()) return false;
   if (!sweep.released.empty()) return true;
   const StatusOr<bool> erased_stamps = EraseReleasedStamps(current);
   if (!erased_stamps.ok()) return false;

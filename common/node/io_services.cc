@@ -37,7 +37,7 @@ IoNode::Options NodeOptions(int index, const IoSettings& settings) {
 }
 
 WatchService::Options WatchOptions(int index, const IoSettings& settings, links::RulesSender& rules,
-                                   api::Meter& meter) {
+                                   api::Meter& meter, metrics::Registry& metrics) {
   return {index,
           settings.cluster_id,
           settings.transport.hello.node_id,
@@ -49,7 +49,8 @@ WatchService::Options WatchOptions(int index, const IoSettings& settings, links:
           &rules,
           settings.frontend.load.limits,
           &meter,
-          settings.events};
+          settings.events,
+          replica::CompactedWatches::AddTo(metrics)};
 }
 
 // Of the time, what reads must leave. Writes come first at a voter, and all rounds of the cluster
@@ -86,7 +87,8 @@ IoServices::IoServices(io::Loop& loop, int index, const IoSettings& settings, mv
                  [&core, index](Time since) { core.ForwardingDown(index, since); }),
       node_(loop, NodeOptions(index, settings), store, core, forwarder_),
       meter_(loop, node_.authenticator(), settings.frontend.load, metrics),
-      watches_(loop, WatchOptions(index, settings, rules_, meter_), store, core, node_.state()),
+      watches_(loop, WatchOptions(index, settings, rules_, meter_, metrics), store, core,
+               node_.state()),
       frontend_(settings.frontend,
                 {{loop, node_, watches_.source(), [this] { watches_.Wake(); }},
                  watches_.edge(),

@@ -75,6 +75,7 @@ mvcc::StoreOptions StoreTier::StoreOptions(process::Runtime& runtime,
   options.loops = runtime.io_count();
   options.compaction_hashes = CompactionHasher::kRemembered;
   options.ring_bytes = tuning.event_ring_bytes;
+  options.delete_table_bytes = tuning.delete_table_bytes;
   options.values = {flags.value_cache != 0 ? flags.value_cache : flags.memory.value_bytes,
                     tuning.value_min};
   options.memory = flags.memory;

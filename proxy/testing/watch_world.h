@@ -69,8 +69,13 @@ struct Link final : replica::FrameOut {
 class World final : public WatchBackends {
  public:
   World(int backends, const WatchMuxOptions& options) : mux(options, *this) {
+    const auto last_change = [this](const mvcc::KeyRange& range, Revision, Revision through) {
+      ++proofs;
+      return model.LastChange(range, through);
+    };
     for (int i = 0; i < backends; ++i) {
-      this->backends.push_back(std::make_unique<HubBackend>());
+      this->backends.push_back(std::make_unique<HubBackend>(replica::WatchHubOptions{
+          .rows_max = 3, .cohort_revisions = 20, .last_change = last_change}));
       Connect(static_cast<std::size_t>(i));
     }
   }
@@ -196,7 +201,8 @@ class World final : public WatchBackends {
   Time now = kSecond;
   ConnectionId connections = 0;
   std::uint64_t scatter = 0;
-  int waits = 0;  // so many times a new subscription is asked to wait
+  int proofs = 0;  // that backends have tried
+  int waits = 0;   // so many times a new subscription is asked to wait
   std::vector<Opening> chosen_for{};
   replica::WatchConnectionOptions link_options{.frame_bytes_max = 100,
                                                .unsent_bytes_max = Link::kFull};

@@ -30,12 +30,14 @@ class Cancellations {
   // The gap's reason is a view of the frame's.
   std::optional<Gap> Add(const replica::WatchCanceledFrame& frame, Revision next) {
     if (frame.compact_revision > 0) {
-      return Gap{frame.compact_revision - 1, frame.compact_revision, replica::kWatchCompacted};
+      const Revision last = frame.last != 0 ? std::max(frame.last, next) : INT64_MAX;
+      return Gap{std::min(last, frame.compact_revision - 1), frame.compact_revision,
+                 replica::kWatchCompacted};
     }
     if (std::exchange(next_, next) != next) attempts_ = 0;
     if (frame.reason != replica::kWatchTooLarge && ++attempts_ < kAttemptsMax) return std::nullopt;
     attempts_ = 0;
-    return Gap{std::max(next, frame.oversized), 0, frame.reason};
+    return Gap{std::max(next, frame.last), 0, frame.reason};
   }
 
  private:

@@ -68,8 +68,9 @@ bool CatchUp::Pauses() {
 }
 
 void CatchUp::Deliver(const mvcc::EncodedEventsPtr& events) {
-  const Subscription& s = *subscription_;
+  Subscription& s = *subscription_;
   if (events->revision < s.ring_first()) {  // else the ring has it, or the feed will bring it
+    s.CancelUnlessQuiet(events->revision);
     std::array<std::optional<mvcc::EncodedEventsPtr>, MuxWatcher::kVariants> filtered;
     for (MuxWatcher* w : s.behind()) {
       if (!w->replaying || w->next > events->revision) continue;
@@ -79,6 +80,7 @@ void CatchUp::Deliver(const mvcc::EncodedEventsPtr& events) {
     }
   }
   Advance(events->revision + 1);
+  s.ExtendRing(std::exchange(quiet_from_, events->revision + 1), events->revision);
 }
 
 // The stream has brought everything below `next`.
@@ -131,7 +133,7 @@ void CatchUps::Start(CatchUp& c, Revision from) {
   }
   turns_.erase(std::exchange(c.turn_, 0));
   if (!upstreams_.Open(c, from)) return;
-  c.next_ = from;
+  c.next_ = c.quiet_from_ = from;
   c.pause_until_ = kNever;
   c.Enlist(from + shared_.options.cohort_revisions);
   c.running_ = true;
@@ -157,7 +159,11 @@ void CatchUps::Remove(Subscription& s) {
 void CatchUps::OnWatermark(ConnectionId connection) {
   for (CatchUp* c : running_) {
     if (c->connection() != connection || !c->current()) continue;
-    if (c->queue_.empty()) c->Advance(upstreams_.watermark(connection) + 1);
+    if (c->queue_.empty()) {
+      const Revision next = upstreams_.watermark(connection) + 1;
+      c->Advance(next);
+      c->subscription_->ExtendRing(c->quiet_from_, next);
+    }
     c->subscription_->Touch();
   }
 }

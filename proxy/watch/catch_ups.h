@@ -39,6 +39,7 @@ class CatchUp final : public Upstream {
 
   CatchUps& all_;
   Revision next_ = 0;          // the cohort has been given everything below
+  Revision quiet_from_ = 0;    // its stream has brought no event from here on
   std::list<Queued> queue_;    // while all of the cohort's sinks are full...
   Time pause_until_ = kNever;  // ...and for how long it waits for them
   bool running_ = false;       // it is in CatchUps::running_

@@ -10,7 +10,7 @@ namespace coppice::proxy {
 
 class Subscription;
 
-// One watcher of a proxy: 56 bytes, and 8 in its subscription's list.
+// One watcher of a proxy: 64 bytes, and 8 in its subscription's list.
 struct MuxWatcher final : replica::Cursor {
   static constexpr std::size_t kVariants = 4;  // combinations of filters
   using Cursor::Cursor;
@@ -20,6 +20,8 @@ struct MuxWatcher final : replica::Cursor {
   bool remote = false;  // its sink is a RemoteSink
   bool grouped = false;
   Subscription* subscription = nullptr;
+  // The compaction below which it asked to start, or 0. A change through that revision cancels it.
+  Revision quiet_through = 0;
 };
 
 // RemoteLoop represents another loop at the mux. That loop keeps a copy of each group's members,

@@ -5,6 +5,7 @@
 
 #include "common/io/transport/frame.h"
 #include "common/mvcc/types/watch_source.h"
+#include "common/replica/watch/watcher_set.h"
 
 namespace coppice::proxy {
 
@@ -59,6 +60,7 @@ struct WatchMuxOptions {
   std::size_t inner_work_max = 512U << 10;  // Feed::Distribute, in one Poll
   Micros pause_min = 0;  // that a catch-up waits for full sinks, which may be on other loops
   mvcc::EventMemory memory{};
+  replica::CompactedWatches compacted{};
 };
 
 }  // namespace coppice::proxy

@@ -78,6 +78,7 @@ void Subscription::OnCreated(Revision at) {
 void Subscription::OnEvents(EncodedEventsPtr received) {
   const Revision revision = received->revision;
   if (revision <= complete() && !COPPICE_MUTANT(kResumeWatchEarly)) return;
+  CancelUnlessQuiet(revision);
   mark_.complete = revision;
   ring_.push_back(shared_.options.memory.Intern(std::move(received)));
   const std::size_t cost = CostOf(*ring_.back());
@@ -148,6 +149,18 @@ void Subscription::Reset(Gap gap) {
   cancel(behind_);
 }
 
+void Subscription::CancelUnlessQuiet(Revision revision) {
+  if (revision > shared_.compact_revision) return;
+  const auto cancel = [&](const std::vector<MuxWatcher*>& list) {
+    for (std::size_t i = list.size(); i-- > 0;) {
+      if (list[i]->next > revision || list[i]->quiet_through < revision) continue;
+      shared_.watchers.Cancel(*list[i], shared_.compact_revision, replica::kWatchCompacted);
+    }
+  };
+  live_.ForEachList(cancel);
+  cancel(behind_);
+}
+
 MuxWatcher* Subscription::Add(const mvcc::WatchSpec& spec, mvcc::WatchSink& sink) {
   auto* watcher = new MuxWatcher(spec, sink);
   watcher->filters = spec.filters;
@@ -162,11 +175,26 @@ bool Subscription::TryOpen(MuxWatcher& watcher) {
   if (!can_open()) return false;
   // It opens at a committed revision, whether or not the feed has reached that.
   const Revision at = std::max(complete(), watcher.MinOpenRevision());
-  if (shared_.watchers.Open(watcher, at, complete(), shared_.compact_revision) && refusal_) {
+  if (watcher.StartsBelow(shared_.compact_revision)) {
+    watcher.quiet_through = shared_.compact_revision;
+  }
+  shared_.watchers.Open(watcher, at, complete());
+  if (MissesChange(watcher)) {
+    shared_.watchers.Cancel(watcher, shared_.compact_revision, replica::kWatchCompacted);
+  } else if (refusal_) {
     shared_.watchers.Cancel(watcher, 0, *refusal_);
+  } else if (watcher.quiet_through != 0 && watcher.state == State::kLive) {
+    shared_.watchers.CountResumed();
   }
   Touch();
   return true;
+}
+
+// As far as the ring tells. Clients watch from revision 1 to learn the compaction revision.
+bool Subscription::MissesChange(const MuxWatcher& watcher) const {
+  if (watcher.quiet_through == 0) return false;
+  const auto first = FindInRing(watcher.next);
+  return watcher.next == 1 || (first != ring_.end() && (*first)->revision <= watcher.quiet_through);
 }
 
 void Subscription::NotifyPrepared() {
@@ -188,7 +216,10 @@ void Subscription::ReplayRing() {
   if (!created()) return;
   for (std::size_t i = behind_.size(); i-- > 0;) {
     MuxWatcher& watcher = *behind_[i];
-    if (watcher.sink->writable && watcher.next >= ring_first_ && ReplayRingTo(watcher)) {
+    if (MissesChange(watcher)) {  // it came while the watcher waited for its sink
+      shared_.watchers.Cancel(watcher, shared_.compact_revision, replica::kWatchCompacted);
+    } else if (watcher.sink->writable && watcher.next >= ring_first_ && ReplayRingTo(watcher)) {
+      if (watcher.quiet_through != 0 && !watcher.begun) shared_.watchers.CountResumed();
       shared_.watchers.GoLive(watcher, complete());
     } else if (!watcher.sink->writable && !watcher.replaying) {
       shared_.watchers.Park(watcher);
@@ -210,6 +241,10 @@ bool Subscription::ReplayRingTo(MuxWatcher& watcher) {
 
 Subscription::Ring::const_iterator Subscription::FindInRing(Revision next) const {
   return std::ranges::lower_bound(ring_, next, {}, &mvcc::EncodedEvents::revision);
+}
+
+void Subscription::ExtendRing(Revision first, Revision end) {
+  if (created() && end >= ring_first_) ring_first_ = std::min(ring_first_, first);
 }
 
 void Subscription::TrimRing(std::size_t bytes_max) {

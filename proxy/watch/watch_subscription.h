@@ -42,7 +42,7 @@ struct MuxShared final : private replica::WatcherSet::Owner {
   Revision compact_revision = 0;  // likewise
   bool more_follows = false;      // WatchSource::MoreFollows
   std::size_t ring_bytes = 0;     // of all subscriptions
-  replica::WatcherSet watchers{*this};
+  replica::WatcherSet watchers{*this, options.compacted};
   SinkMarks marks;
   std::deque<Subscription*> touched;  // see Subscription::Touch
   Timers timers;
@@ -88,6 +88,9 @@ class Subscription final : public replica::RangeEntry {
   // watchers are canceled, the prepared ones when they open.
   void Reset(Gap gap);
 
+  // The range has changed at `revision`. Cancels the watchers that must not skip that.
+  void CancelUnlessQuiet(Revision revision);
+
   bool prev_kv() const { return prev_kv_; }
   bool created() const { return mark_.complete != 0; }
   Revision complete() const { return mark_.revision(); }
@@ -111,6 +114,9 @@ class Subscription final : public replica::RangeEntry {
   // --- The ring.
   // Delivers it to the watchers that are behind and need nothing older.
   void ReplayRing();
+  // A catch-up has found no event in [first, end). If that reaches the ring, later watchers from
+  // there need no catch-up.
+  void ExtendRing(Revision first, Revision end);
   void TrimRing(std::size_t bytes_max);  // drops the oldest events
   Revision ring_first() const { return ring_first_; }
   std::size_t ring_bytes() const { return ring_bytes_; }
@@ -125,6 +131,7 @@ class Subscription final : public replica::RangeEntry {
   using Ring = std::deque<mvcc::EncodedEventsPtr>;
 
   Ring::const_iterator FindInRing(Revision next) const;
+  bool MissesChange(const MuxWatcher& watcher) const;
   bool ReplayRingTo(MuxWatcher& watcher);
   void NotifyPrepared();
 

@@ -182,6 +182,8 @@ constexpr CoverageLine kLines[] = {
     {"watches-without-a-round",
      "a watch with a start revision opened with the default consistency"},
     {"watches-compacted", "a watch was canceled because of a compaction"},
+    {"events-after-a-compacted-start", "... or got events, because its range had not changed"},
+    {"delete-tables-lost", "a store was opened without its delete table"},
     {"watch-events", "events that watches saw"},
     {"watch-progress", "progress responses"},
     {"watch-fragments", "responses that said that more of the revision follows"},

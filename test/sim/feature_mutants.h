@@ -118,6 +118,21 @@ inline constexpr Planted kPlantedInFeatures[] = {
      .by = "diverged, U5",
      .known = 39,
      .attach = true},
+    {.mutant = Mutant::kForgetDelete,
+     .name = "quiet watches: erase a delete without recording it",
+     .by = "W4, W9, W10, W13, W14",
+     .known = 1,
+     .bias = QuietWatches},
+    {.mutant = Mutant::kMergeToOlderDelete,
+     .name = "quiet watches: join ranges at the older revision",
+     .by = "W4, W9, W10, W13, W14",
+     .known = 1,
+     .bias = TinyDeleteTables},
+    {.mutant = Mutant::kSkipDeleteFloor,
+     .name = "quiet watches: skip the floor",
+     .by = "W4, W9, W10, W13, W14",
+     .known = 1,
+     .bias = LostDeleteTables},
 };
 
 }  // namespace coppice::sim

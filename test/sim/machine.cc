@@ -17,6 +17,17 @@
 namespace coppice::sim {
 namespace {
 
+bool EraseDeleteTable(std::shared_ptr<mvcc::MemoryDisk> rows) {
+  constexpr auto kMeta = mvcc::KvEngine::Family::kMeta;
+  mvcc::MemoryEngine engine(std::move(rows));
+  std::vector<mvcc::KvEngine::Write> erasures;
+  const Status read = engine.Scan(kMeta, "deletes/", "deletes0", [&](auto key, auto /*value*/) {
+    erasures.push_back({kMeta, std::string(key), "", true});
+    return true;
+  });
+  return read.ok() && !erasures.empty() && engine.Apply(erasures).ok();
+}
+
 constexpr const char* kDataDir = "data";
 
 api::Url PeerUrl(const std::string& host) {
@@ -123,6 +134,9 @@ StatusOr<std::unique_ptr<mvcc::KvEngine>> Machine::OpenStore(const std::string& 
     if (rows == nullptr) rows = std::make_shared<mvcc::MemoryDisk>();
     COPPICE_RETURN_IF_ERROR(node::ImportMemoryFiles(disk_.memory(), path, *rows));
     node::RemoveMemoryFiles(disk_.memory(), path);
+    if (plan_.loses_delete_tables && starts_ % 2 == 0 && EraseDeleteTable(rows)) {
+      fabric_.coverage.Add("delete-tables-lost");
+    }
     rows->SetFailure(store_failure_);
     return std::make_unique<SimEngine>(rows, *process_, plan_.flush_chance, plan_.snapshot_files);
   }

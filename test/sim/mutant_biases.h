@@ -164,6 +164,25 @@ inline void ManyCompactions(Plan& plan) {
   plan.operations_per_second = 200;
 }
 
+// Many watches that start below a compaction.
+inline void QuietWatches(Plan& plan) {
+  Only(plan, {}, 0);
+  plan.clients = 12;
+  plan.operations_per_second = 100;
+}
+
+inline void TinyDeleteTables(Plan& plan) {
+  QuietWatches(plan);
+  plan.tuning.delete_table_bytes = 0;
+}
+
+inline void LostDeleteTables(Plan& plan) {
+  QuietWatches(plan);
+  Only(plan, {FaultKind::kStop}, 500 * kMillisecond);
+  plan.rocksdb = false;
+  plan.loses_delete_tables = true;
+}
+
 // Commands that are applied beside the loop, all but the plainest.
 inline void LargeCommands(Plan& plan) {
   Only(plan, {}, 0);

@@ -60,6 +60,7 @@ enum Stream : std::uint64_t {
   kArchives,
   kLasting,
   kLastingParts,
+  kDeleteTable,
 };
 
 void DrawTree(Plan& plan, double share_at_voters) {
@@ -103,6 +104,9 @@ void DrawStores(Plan& plan) {
   plan.flush_chance = rng.Chance(0.5) ? 0 : 0.02;
   plan.tuning.unapplied_bytes = Rng(plan.seed, kUnapplied).Chance(0.5) ? 4U << 10 : 64U << 20;
   plan.tuning.apply_keys = Rng(plan.seed, kLargeCommands).Chance(0.5) ? 4 : 1000;
+  Rng deletes(plan.seed, kDeleteTable);
+  if (deletes.Chance(0.6)) plan.tuning.delete_table_bytes = deletes.Below(300);
+  plan.loses_delete_tables = deletes.Chance(0.3);
   plan.rocksdb = Rng(plan.seed, kRocksDb).Chance(0.02);
   plan.tuning.watch_response_bytes = rng.Chance(0.5) ? 400 : 2U << 20;
   plan.watch_progress_interval = rng.Chance(0.5) ? 2 * kSecond : 600 * kSecond;

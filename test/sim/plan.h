@@ -99,6 +99,8 @@ struct Plan {
   bool snapshot_files = true;     // else snapshots are sent as rows
   bool archives = false;          // two learners do, if they have such files in memory
   bool rocksdb = false;           // the real one; else rows in memory
+  // Every second opening of a store finds no delete table, as after an upgrade or a restore.
+  bool loses_delete_tables = false;
   double operations_per_second = 60;
   std::array<bool, kFaultKinds> faults{};
   std::array<Micros, kFaultKinds> intervals{};  // mean time between two of a kind

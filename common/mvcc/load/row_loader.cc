@@ -101,6 +101,7 @@ class RowLoader {
                             "store: bad row at revision " + std::to_string(id.main));
         return false;
       }
+      if (record->tombstone()) generation_.deletes.CountLoaded(id.main);
       batch.bytes += record->encoded_size() + kQuotaRowBytes;
       const std::size_t shard = Crc32c(0, record->key()) % kLoadShards;
       batch.records[shard].push_back(std::move(record));

@@ -64,6 +64,12 @@ class WatchModel {
     return out;
   }
 
+  // Store::LastChange, of a store that is never in doubt.
+  Revision LastChange(const KeyRange& range, Revision through) const {
+    const std::vector<ModelEvent> changes = Expected({.range = range}, 1, through);
+    return changes.empty() ? 1 : changes.back().revision;
+  }
+
   // What a watcher that starts at `start` has got once it has everything through `to`.
   std::vector<ModelEvent> Expected(const WatchSpec& spec, Revision start, Revision to) const {
     std::vector<ModelEvent> out;

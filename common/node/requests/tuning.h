@@ -21,6 +21,7 @@ struct Tuning {
   std::size_t pipeline_entries = 16;            // smaller batches stay on the core loop
   std::size_t tail_window_bytes = 64U << 20;    // committed entries in memory for subscribers
   std::size_t event_ring_bytes = 64U << 20;     // recent events in memory for watchers
+  std::size_t delete_table_bytes = 4U << 20;    // mvcc::DeleteTable
   std::size_t value_min = 128;                  // smaller values always stay in memory
   std::size_t watch_response_bytes = 2U << 20;  // beyond this `fragment` splits
   Micros reads_per_turn = 1 * kMillisecond;     // of an io loop; the rest wait for the next turn
@@ -41,6 +42,7 @@ struct Tuning {
 
   void Follow(const MemoryPlan& plan) {
     flush_bytes = unapplied_bytes = tail_window_bytes = event_ring_bytes = plan.buffer_bytes;
+    delete_table_bytes = plan.buffer_bytes / 16;
   }
 };
 

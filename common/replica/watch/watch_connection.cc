@@ -31,10 +31,12 @@ struct WatchConnection::Stream final : mvcc::WatchSink {
     next = 0;
     connection.SendEvents(*this);
   }
-  void OnCanceled(mvcc::Watcher&, Revision compact_revision, std::string_view reason) override {
-    const Revision oversized = reason == kWatchTooLarge ? connection.hub_.oversized() : 0;
+  void OnCanceled(mvcc::Watcher& ended, Revision compact_revision,
+                  std::string_view reason) override {
+    Revision last = compact_revision != 0 ? static_cast<Cursor&>(ended).next : 0;
+    if (reason == kWatchTooLarge) last = connection.hub_.oversized();
     connection.Send(io::FrameType::kWatchCanceled, id,
-                    EncodeWatchCanceled({compact_revision, reason, oversized}));
+                    EncodeWatchCanceled({compact_revision, reason, last}));
     watcher = nullptr;
     rest = nullptr;
     connection.ended_.push_back(Key(id));

@@ -2,6 +2,7 @@
 
 #include <gtest/gtest.h>
 
+#include <functional>
 #include <iterator>
 #include <memory>
 #include <optional>
@@ -56,10 +57,59 @@ class WatchHistoryTest : public testing::Test {
   void SyncView() { hub_.OnView(store_.View().revision, store_.View().compact_revision); }
 
   Harness store_;
-  WatchHub hub_{{.rows_max = 7}, 1, 0};
+  WatchHub hub_{
+      {.rows_max = 7, .last_change = std::bind_front(&mvcc::Store::LastChange, &store_.store())},
+      1,
+      0};
   int from_ring_ = 0;
   int from_disk_ = 0;
 };
+
+TEST_F(WatchHistoryTest, AWatchSkipsACompactionOnlyIfItsKeyHasNotChanged) {
+  const Revision changed = store_.Put("k", "old");
+  for (int i = 0; i < 3; ++i) store_.Put("other", "v");
+  const Revision compacted = store_.Put("other", "v");
+  ASSERT_EQ(store_.Compact(compacted), mvcc::Error::kNone);
+  store_.Put("k", "new");
+  SyncView();
+  Sink first;
+  Sink at_change;
+  Sink quiet;
+  Open(first, 1);
+  Open(at_change, changed);
+  Open(quiet, changed + 1);
+  Answer();
+  EXPECT_EQ(first.compact_revision, compacted);
+  EXPECT_EQ(at_change.compact_revision, compacted);
+  EXPECT_TRUE(at_change.events.empty());
+  ASSERT_EQ(quiet.events.size(), 1U);
+  EXPECT_EQ(quiet.events[0].prev_value, "old");
+}
+
+TEST_F(WatchHistoryTest, AQuietWatchSurvivesACompactionDuringItsCatchUp) {
+  for (int i = 0; i < 100; ++i) store_.Put("other", "v");
+  SyncView();
+  Sink sink;
+  Open(sink, 2);
+  ASSERT_EQ(store_.Compact(store_.Put("other", "v")), mvcc::Error::kNone);
+  store_.CollectAll();
+  store_.Put("k", "new");
+  for (int turn = 0; turn < 3; ++turn) {
+    SyncView();
+    Answer();
+  }
+  EXPECT_EQ(sink.compact_revision, 0);
+  EXPECT_EQ(sink.events.size(), 1U);
+  EXPECT_EQ(hub_.behind(), 0U);
+}
+
+TEST_F(WatchHistoryTest, AWatchIsCanceledIfTheStoreHasNotReachedTheCompaction) {
+  store_.Put("other", "v");
+  hub_.OnView(2, 5);
+  Sink sink;
+  Open(sink, 3);
+  EXPECT_EQ(sink.compact_revision, 5);
+}
 
 TEST_F(WatchHistoryTest, AnEventFromTheRingHasNoPrevKvAtTheCompactionRevision) {
   for (const char* value : {"2", "3", "4"}) store_.Put("k", value);

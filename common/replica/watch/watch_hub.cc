@@ -238,6 +238,20 @@ void WatchHub::OnHistory(const History& history) {
   MatchHistory();
 }
 
+void WatchHub::SkipCompacted(HubWatcher& watcher) {
+  const Revision last = options_.last_change
+                            ? options_.last_change(RangeOf(watcher), watcher.next, compact_)
+                            : compact_;
+  if (last >= watcher.next) {
+    watcher.next = last;
+    return watchers_.Cancel(watcher, compact_, kWatchCompacted);
+  }
+  watchers_.CountResumed();
+  if (compact_ > revision_) return watchers_.GoLive(watcher, compact_);
+  if (watcher.state == State::kBehind) planner_.StopScanning(watcher);
+  watcher.next = compact_;
+}
+
 // What is damaged stays so, and whoever waits for it has to be told. It may be the value before a
 // change: then those who did not ask for it go on without them.
 void WatchHub::ScanFailed(mvcc::Error error) {
@@ -252,7 +266,7 @@ void WatchHub::ScanFailed(mvcc::Error error) {
   for (HubWatcher* reader : readers) {
     HubWatcher& watcher = *reader;
     if (error == mvcc::Error::kCompacted) {
-      if (watcher.next < compact_) watchers_.Cancel(watcher, compact_, kWatchCompacted);
+      if (watcher.next < compact_) SkipCompacted(watcher);
     } else if (error == mvcc::Error::kDamaged && watcher.group->prev_kv == prev_kv) {
       watchers_.Cancel(watcher, 0, kWatchDamaged);
     }
@@ -290,7 +304,9 @@ bool WatchHub::TryOpen(mvcc::Watcher& base) {
   HubWatcher& watcher = Of(base);
   // While a revision is under way it would miss what is matched already.
   if (fresh_.batches.empty() && revision_ >= watcher.MinOpenRevision()) {
-    watchers_.Open(watcher, revision_, revision_, compact_);
+    const bool compacted = watcher.StartsBelow(compact_);
+    watchers_.Open(watcher, revision_, revision_);
+    if (compacted) SkipCompacted(watcher);
     return true;
   }
   if (!std::exchange(watcher.refused, true)) {  // OnReady comes when the revision has changed

@@ -2,6 +2,7 @@
 
 #include <cstdint>
 #include <deque>
+#include <functional>
 #include <optional>
 #include <vector>
 
@@ -24,6 +25,9 @@ struct WatchHubOptions {
   std::size_t step_bytes = SIZE_MAX;
   mvcc::EventMemory memory{};
   WatchIndex::OnRange on_range{};
+  // mvcc::Store::LastChange. Without it, a watcher that needs a compacted revision is canceled.
+  std::function<Revision(const mvcc::KeyRange&, Revision from, Revision through)> last_change{};
+  CompactedWatches compacted{};
 };
 
 // The watch hub of one loop of a voter or learner: gives the applied revisions to the watchers
@@ -33,6 +37,9 @@ struct WatchHubOptions {
 //
 // A watcher is behind (watcher_set.h) because it started in the past, its sink was full, or the hub
 // skipped revisions. HistoryPlanner decides what is read for it.
+//
+// A watcher that needs a compacted revision skips to the compaction if its range has not changed
+// (ADR 0071). Otherwise it is canceled, with `next` at the last revision that may have changed it.
 //
 // A revision may have hundreds of thousands of events: they are matched and encoded a step at a
 // time, and delivered at once. Until then revision() is the one before, and later ones wait.
@@ -110,6 +117,7 @@ class WatchHub final : public mvcc::WatchSource, private WatcherSet::Owner {
   };
 
   bool Match(Matching& matching, bool more = false);
+  void SkipCompacted(HubWatcher& watcher);
   void ScanFailed(mvcc::Error error);
   void MatchHistory();
   void DeliverTouched(Matching& matching);
@@ -129,7 +137,7 @@ class WatchHub final : public mvcc::WatchSource, private WatcherSet::Owner {
   Revision compact_;
   Revision progress_asked_at_ = -1;  // a sink that still waits asks again at each revision
   WatchIndex index_{options_.on_range};
-  WatcherSet watchers_{*this};
+  WatcherSet watchers_{*this, options_.compacted};
   // Holds those behind whose sinks take events, or did when last looked at.
   HistoryPlanner planner_{index_, watchers_, options_.rows_max, options_.cohort_revisions};
   std::vector<HubWatcher*> prepared_;

@@ -96,9 +96,9 @@ std::string EncodeWatchCanceled(const WatchCanceledFrame& frame) {
   std::string out;
   PutLe(out, frame.compact_revision);
   out.append(frame.reason);
-  if (frame.oversized != 0) {
+  if (frame.last != 0) {
     out.push_back('\0');
-    PutLe(out, frame.oversized);
+    PutLe(out, frame.last);
   }
   return out;
 }
@@ -106,12 +106,12 @@ std::string EncodeWatchCanceled(const WatchCanceledFrame& frame) {
 bool DecodeWatchCanceled(std::string_view payload, WatchCanceledFrame& out) {
   WireReader in(payload);
   if (!in.Fixed(out.compact_revision) || !in.Raw(in.left(), out.reason)) return false;
-  out.oversized = 0;
+  out.last = 0;
   const std::size_t end = out.reason.find('\0');
   if (end == std::string_view::npos) return true;
   WireReader rest(out.reason.substr(end + 1));
   out.reason = out.reason.substr(0, end);
-  return rest.Fixed(out.oversized);
+  return rest.Fixed(out.last);
 }
 
 std::string EncodeWatermark(const WatermarkFrame& frame) {

@@ -49,7 +49,9 @@ bool DecodeWatchEvents(std::string_view payload, mvcc::EncodedEvents& out);
 struct WatchCanceledFrame {
   Revision compact_revision = 0;
   std::string_view reason{};  // has no NUL
-  Revision oversized = 0;     // the revision that was too large; 0: another cause
+  // The revision that was too large, or a compacted one that may have changed the range. A stream
+  // that starts after it may succeed. 0: unknown.
+  Revision last = 0;
 };
 std::string EncodeWatchCanceled(const WatchCanceledFrame& frame);
 bool DecodeWatchCanceled(std::string_view payload, WatchCanceledFrame& out);

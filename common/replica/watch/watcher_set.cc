@@ -22,7 +22,15 @@ bool Cursor::Replay(const mvcc::EncodedEventsPtr& events) {
   return true;
 }
 
-bool WatcherSet::Open(Cursor& watcher, Revision at, Revision complete, Revision compact_revision) {
+CompactedWatches CompactedWatches::AddTo(metrics::Registry& registry) {
+  const auto add = [&registry](const char* result) {
+    return &registry.AddCounter("coppice_compacted_watches_total",
+                                "Watches that needed a compacted revision", {{"result", result}});
+  };
+  return {add("resumed"), add("canceled")};
+}
+
+void WatcherSet::Open(Cursor& watcher, Revision at, Revision complete) {
   watcher.StartAfter(at);
   if (watcher.next > complete) {
     Leave(watcher);
@@ -31,9 +39,10 @@ bool WatcherSet::Open(Cursor& watcher, Revision at, Revision complete, Revision 
     FallBehind(watcher, watcher.next);
   }
   watcher.sink->OnOpened(watcher, at);
-  if (watcher.begun || watcher.next >= compact_revision) return true;
-  Cancel(watcher, compact_revision, kWatchCompacted);
-  return false;
+}
+
+void WatcherSet::CountResumed() const {
+  if (compacted_.resumed != nullptr) compacted_.resumed->Add();
 }
 
 void WatcherSet::Close(Cursor& watcher) {
@@ -42,6 +51,7 @@ void WatcherSet::Close(Cursor& watcher) {
 }
 
 void WatcherSet::Cancel(Cursor& watcher, Revision compact_revision, std::string_view reason) {
+  if (compact_revision != 0 && compacted_.canceled != nullptr) compacted_.canceled->Add();
   watcher.sink->OnCanceled(watcher, compact_revision, reason);
   Close(watcher);
 }

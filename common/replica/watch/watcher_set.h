@@ -8,6 +8,7 @@
 #include <vector>
 
 #include "common/base/check.h"
+#include "common/base/metrics.h"
 #include "common/mvcc/types/waiting_watchers.h"
 #include "common/mvcc/types/watch_source.h"
 
@@ -27,6 +28,10 @@ struct Cursor : mvcc::Watcher {
   }
   // The lowest revision at which it may open. "Now" is not below what its stream has seen.
   Revision MinOpenRevision() const { return std::max(floor, next == 0 ? sink->floor : 0); }
+  // Whether it asks for a start that is compacted. Requires that it is not open.
+  bool StartsBelow(Revision compact_revision) const {
+    return next != 0 && !begun && next < compact_revision;
+  }
   // Fixes the start of a prepared watcher that asked for none.
   void StartAfter(Revision at);
   // WatchSource::Complete, for a source that is complete through `revision`.
@@ -57,6 +62,14 @@ void RemoveFromList(std::vector<W*>& list, const W& watcher) {
   list.pop_back();
 }
 
+// CompactedWatches counts what became of the watchers that needed a compacted revision.
+struct CompactedWatches {
+  static CompactedWatches AddTo(metrics::Registry& registry);  // once per loop
+
+  metrics::Counter* resumed = nullptr;  // both null: nothing is counted
+  metrics::Counter* canceled = nullptr;
+};
+
 // WatcherSet moves the watchers of a WatchHub or a proxy's WatchMux between their states, delivers
 // new revisions to them and cancels them. The source allocates the watchers, indexes them by range,
 // and supplies events and history. Pure. Thread: the source's loop.
@@ -71,11 +84,13 @@ class WatcherSet {
     virtual void Delete(Cursor& watcher) = 0;
   };
 
-  explicit WatcherSet(Owner& owner) : owner_(owner) {}
+  WatcherSet(Owner& owner, const CompactedWatches& compacted)
+      : owner_(owner), compacted_(compacted) {}
 
-  // Opens a prepared watcher as of `at`, at a source that is complete through `complete`. Returns
-  // false if it was then canceled, because its start is compacted.
-  bool Open(Cursor& watcher, Revision at, Revision complete, Revision compact_revision);
+  // Opens a prepared watcher as of `at`, at a source that is complete through `complete`.
+  void Open(Cursor& watcher, Revision at, Revision complete);
+  // A watcher has missed nothing through a compaction, and goes on.
+  void CountResumed() const;
   void Close(Cursor& watcher);
   void Cancel(Cursor& watcher, Revision compact_revision, std::string_view reason);
   void FallBehind(Cursor& watcher, Revision next);
@@ -121,6 +136,7 @@ class WatcherSet {
   void Leave(Cursor& watcher);
 
   Owner& owner_;
+  const CompactedWatches compacted_;
   mvcc::WaitingWatchers waiting_;
 };
 

@@ -122,6 +122,7 @@ class StreamChecker {
   void CheckSplit(Watcher& watcher, const WatchReply& reply);
   void CheckPrompt(Watcher& watcher, const WatchReply& reply, const WatchEvent& event);
   void CheckLeftOver();
+  bool Changed(const Watcher& watcher, Revision last) const;
   void CheckCompacted(Watcher& watcher, const WatchReply& reply);
   void CheckEnd();
   bool AskedToCancel(std::int64_t id) const {
@@ -291,6 +292,13 @@ void StreamChecker::OnEvents(const WatchReply& reply) {
   CheckHeaderOf(watcher, reply);
 }
 
+// Whether a key of its range changed from its start through `last`. Revision 1 counts as a change.
+bool StreamChecker::Changed(const Watcher& watcher, Revision last) const {
+  WatchCreated unfiltered = *watcher.spec;
+  unfiltered.no_put = unfiltered.no_delete = false;
+  return watcher.start == 1 || Expected(oracle_, unfiltered, watcher.start).revision() <= last;
+}
+
 // A watch knows of every compaction that its process had confirmed when it was asked for, and of
 // those acknowledged elsewhere as far as its consistency demands.
 void StreamChecker::CheckCompacted(Watcher& watcher, const WatchReply& reply) {
@@ -307,7 +315,8 @@ void StreamChecker::CheckCompacted(Watcher& watcher, const WatchReply& reply) {
   const auto here = evidence_.returned.By(stream_.endpoint, reply.at).compactions.Before(sent);
   const bool from_here = watcher.spec->start != 0 && here.revision > anywhere.revision;
   const auto& compacted = from_here ? here : anywhere;
-  if (watcher.start >= compacted.revision) {
+  if (watcher.start >= compacted.revision || !Changed(watcher, compacted.revision)) {
+    if (watcher.start < compacted.revision) coverage_.Add("events-after-a-compacted-start");
     for (const WatchEvent& event : reply.events) {
       if (!event.prev || event.kv.mod > compacted.revision) continue;
       return Fail("W6", watcher, reply,

@@ -198,6 +198,20 @@ TEST(CheckWatches, FindsWhatIsCompactedServedAllTheSame) {
   EXPECT_THAT(script.Broken(), Contains("W9"));
 }
 
+TEST(CheckWatches, AcceptsACompactedStartOnlyIfTheRangeWasQuiet) {
+  for (const Revision start : {4, 5}) {
+    RunScript script;
+    Fill(script);
+    script.Compact(6);
+    script.Delete("k/b");
+    WatchCreated deletes = RunScript::All(start);
+    deletes.range = mvcc::KeyRange::FromWire("k/b", "");
+    deletes.no_put = true;
+    Watched(script, {7}, deletes);
+    EXPECT_THAT(script.Broken(), Contains("W9").Times(start == 4 ? 1 : 0));
+  }
+}
+
 TEST(CheckWatches, ABoundedWatchMayNotKnowOfACompactionWithinItsBound) {
   for (const bool within : {true, false}) {
     RunScript script;
