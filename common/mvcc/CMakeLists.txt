@@ -39,12 +39,12 @@ coppice_library(mvcc
     values.cc
     views.cc
     write_behind_engine.cc
-    deletes/delete_table.cc
-    deletes/key_revisions.cc
     index/btree.cc
     index/btree_node.cc
     index/btree_read.cc
     index/older.cc
+    deletes/delete_table.cc
+    deletes/key_revisions.cc
     key_usage.cc
     load/key_table.cc
     load/load_budget.cc

@@ -23,6 +23,12 @@ std::string RunRowKey(std::size_t run, std::size_t row) {
   return key;
 }
 
+KvEngine::Write RowOfNumbers(std::string_view key, const std::vector<std::int64_t>& numbers) {
+  std::string value;
+  for (const std::int64_t number : numbers) PutLe(value, number);
+  return {KvEngine::Family::kMeta, std::string(key), std::move(value)};
+}
+
 std::size_t RowsOfRun(const KeyRevisions& run) {
   return (run.size() + kBoundariesPerRow - 1) / kBoundariesPerRow;
 }
@@ -30,12 +36,8 @@ std::size_t RowsOfRun(const KeyRevisions& run) {
 }  // namespace
 
 KvEngine::Write DeleteMark::Row(Revision compact_revision, Revision revision) const {
-  std::string value;
-  PutLe(value, compact_revision);
-  PutLe(value, revision);
-  PutLe(value, tombstones);
-  PutLe(value, floor);
-  return {KvEngine::Family::kMeta, std::string(kDeletesMarkKey), std::move(value)};
+  return RowOfNumbers(kDeletesMarkKey,
+                      {compact_revision, revision, static_cast<std::int64_t>(tombstones), floor});
 }
 
 Revision DeleteTable::Newest(const KeyRange& range) const {
@@ -167,10 +169,7 @@ std::vector<KvEngine::Write> DeleteTable::UnstoredRows() const {
       rows.push_back({kMeta, RunRowKey(run, row), "", true});
     }
   }
-  std::string swept;
-  PutLe(swept, through_);
-  PutLe(swept, released_);
-  rows.push_back({kMeta, std::string(kDeletesSweptKey), std::move(swept)});
+  rows.push_back(RowOfNumbers(kDeletesSweptKey, {through_, static_cast<std::int64_t>(released_)}));
   return rows;
 }
 

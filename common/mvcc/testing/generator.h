@@ -15,13 +15,13 @@ class Generator {
 
   // `current`, `compacted`: revisions to aim at.
   Command NextCommand(Revision current, Revision compacted);
+  KeyRange NextKeyRange();
   RangeOp NextRange(Revision current, Revision compacted);
   Rng& rng() { return rng_; }
 
  private:
   std::string NextKey();
   std::string NextValue();
-  KeyRange NextKeyRange();
   Revision NextRevision(Revision current, Revision compacted);
   PutOp NextPut();
   Command NextLeaseCommand();

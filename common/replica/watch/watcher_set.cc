@@ -23,11 +23,11 @@ bool Cursor::Replay(const mvcc::EncodedEventsPtr& events) {
 }
 
 CompactedWatches CompactedWatches::AddTo(metrics::Registry& registry) {
-  const auto add = [&registry](const char* result) {
+  const auto add = [&registry](const char* labels) {
     return &registry.AddCounter("coppice_compacted_watches_total",
-                                "Watches that needed a compacted revision", {{"result", result}});
+                                "Watches that needed a compacted revision", labels);
   };
-  return {add("resumed"), add("canceled")};
+  return {add(R"(result="resumed")"), add(R"(result="canceled")")};
 }
 
 void WatcherSet::Open(Cursor& watcher, Revision at, Revision complete) {
