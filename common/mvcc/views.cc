@@ -55,6 +55,7 @@ void ViewTable::PublishFresh(Time fresh_as_of) {
   static_cast<ReadView&>(*view) = newest;
   view->fresh_as_of = fresh_as_of;
   view->value_bytes = newest.value_bytes;
+  view->delete_floor = newest.delete_floor;
   view->memory = newest.memory;
   view->generation = newest.generation;
   Append(std::move(view));

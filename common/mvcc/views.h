@@ -19,7 +19,7 @@ struct PublishedView : ReadView {
 
   std::uint64_t sequence = 0;
   std::uint64_t value_bytes = 0;               // ValueFigures::bytes
-  Revision delete_floor = 1;                   // DeleteMark::floor
+  Revision delete_floor = INT64_MAX;           // DeleteMark::floor
   MemoryUse memory;                            // of its generation
   mutable std::atomic<int> pins{0};            // see ViewTable::Pin
   std::shared_ptr<GenerationImpl> generation;  // whose state it is

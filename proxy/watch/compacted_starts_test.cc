@@ -67,16 +67,17 @@ TEST_F(CompactedStartTest, AWatcherThatMissedAChangeTakesNoOtherWithIt) {
 }
 
 TEST_F(CompactedStartTest, TheRingServesNoCompactedChange) {
-  Prepare(1);
+  Prepare(0);
   Prepare(1, "unused");
   OpenAll();
+  for (const char* key : {"k", "other", "other"}) Put(key, "new");
   Compact();
-  const TestSink& stale = Prepare(2);
+  const TestSink& stale = Prepare(10);
   const TestSink& first = Prepare(1, "unused");
-  const TestSink& quiet = Prepare(4);
+  const TestSink& quiet = Prepare(11);
   OpenAll();
-  EXPECT_EQ(stale.compact_revision, 9);
-  EXPECT_EQ(first.compact_revision, 9);
+  EXPECT_EQ(stale.compact_revision, 12);
+  EXPECT_EQ(first.compact_revision, 12);
   EXPECT_FALSE(quiet.canceled);
   EXPECT_EQ(world_.proofs, 0);
 }

@@ -86,6 +86,7 @@ TEST_F(WatchMuxTest, ANearStartThatOnlyTheBackendKnowsToBeCompactedCancelsOnlyIt
   Prepare(compacted, Key("a", 3));
   Open(kept, Key("a", 5));
   ASSERT_TRUE(world_.mux.TryOpen(*compacted.watcher));
+  world_.Settle();
   EXPECT_EQ(compacted.compact_revision, 5);
   EXPECT_THAT(kept.Values(), ElementsAre("5", "6"));
 }

@@ -34,6 +34,7 @@ class DeleteTableTest : public ::testing::Test {
   static bool Quiet(Harness& store, const std::string& prefix, Revision from) {
     const Revision through = store.View().compact_revision;
     store.store().Quiesce(0, true);
+    store.store().PublishFresh(1);  // as each ReadIndex round does
     return store.store().LastChange(Between(prefix, prefix + "~"), from, through) < from;
   }
   bool Quiet(const std::string& prefix, Revision from) { return Quiet(store_, prefix, from); }
