@@ -7,14 +7,12 @@
 namespace coppice::ctl {
 
 Outcome DropBom(std::string& line) {
-  if (StartsWithUtf16Bom(line)) {
-    return Failure{kExitInvalidInput,
-                   "the input begins with a UTF-16 byte order mark (BOM); save it as UTF-8"};
+  const StatusOr<std::string> text = DecodeText(line);
+  if (!text.ok()) {
+    return Failure{kExitInvalidInput, fmt::format("standard input: {}", MessageOf(text.status()))};
   }
-  if (line.starts_with(kUtf8Bom)) {
-    line.erase(0, kUtf8Bom.size());
-    fmt::print(stderr, "Warning: ignoring a byte order mark (BOM) in the input\n");
-  }
+  if (*text != line) fmt::print(stderr, "Warning: ignoring a byte order mark (BOM) in the input\n");
+  line = *text;
   return {};
 }
 

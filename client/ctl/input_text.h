@@ -9,7 +9,7 @@
 // to coppicectl. Warnings go to stderr, and never quote the text, which may be a secret.
 namespace coppice::ctl {
 
-// For a line of commands or an answer. Drops a UTF-8 BOM with a warning, and fails for UTF-16.
+// Applies DecodeText to a line of standard input, and warns if that drops a BOM.
 Outcome DropBom(std::string& line);
 
 // For text that keeps its bytes. `what` is the subject of the warning, such as "the password".

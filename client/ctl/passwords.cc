@@ -72,9 +72,9 @@ Outcome ReadPasswordLine(std::string& line) {
     }
     line += byte;
   }
+  if (Outcome failed = DropBom(line)) return failed;
   line.erase(line.find_last_not_of(kWhitespace) + 1);
   line.erase(0, line.find_first_not_of(kWhitespace));
-  WarnOfBomOrCr("the password", line);
   return {};
 }
 

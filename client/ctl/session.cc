@@ -4,14 +4,12 @@
 
 #include <algorithm>
 #include <cstdio>
-#include <fstream>
-#include <iterator>
 #include <tuple>
 
 #include "client/ctl/text.h"
 #include "client/ctl/tls_probe.h"
 #include "common/base/pem_text.h"
-#include "common/base/stray_text.h"
+#include "common/io/settings_file.h"
 
 namespace coppice::ctl {
 namespace {
@@ -51,12 +49,10 @@ Outcome ReadTls(Options& options) {
                                          std::tuple("--cert", &options.cert, &tls.certificate),
                                          std::tuple("--key", &options.key, &tls.key)}) {
     if (path->empty()) continue;
-    std::ifstream file(*path, std::ios::binary);
-    *text = NormalizePem(std::string(std::istreambuf_iterator<char>(file), {}));
-    if (text->empty()) {
-      return BadArgs(fmt::format("{} {}: cannot be read, or is empty{}", flag, *path,
-                                 StrayCharactersHint("the path", *path)));
-    }
+    const StatusOr<std::string> bytes = io::ReadSettingsFile(*path);
+    if (!bytes.ok()) return BadArgs(fmt::format("{}: {}", flag, MessageOf(bytes.status())));
+    *text = NormalizePem(*bytes);
+    if (text->empty()) return BadArgs(fmt::format("{}: {} is empty", flag, *path));
   }
   if (options.cert.empty() != options.key.empty()) {
     return BadArgs("--cert and --key go together: give both or none");

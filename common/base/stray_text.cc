@@ -43,6 +43,15 @@ bool StartsWithUtf16Bom(std::string_view text) {
   return text.starts_with("\xff\xfe") || text.starts_with("\xfe\xff");
 }
 
+StatusOr<std::string> DecodeText(std::string_view bytes) {
+  if (bytes.starts_with(kUtf8Bom)) bytes.remove_prefix(kUtf8Bom.size());
+  // Without a BOM, UTF-16 shows in the zero byte of its first ASCII character.
+  if (StartsWithUtf16Bom(bytes) || bytes.find('\0') < 2) {
+    return MakeStatus(StatusCode::kInvalidArgument, "the text is UTF-16; save it as UTF-8");
+  }
+  return std::string(bytes);
+}
+
 std::string_view WithoutStrayCharacters(std::string_view text) {
   while (!RemoveStrayCharacter(text).empty()) continue;
   return text;

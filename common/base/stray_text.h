@@ -3,6 +3,8 @@
 #include <string>
 #include <string_view>
 
+#include "common/base/status.h"
+
 // Editors, shells and environment files leave stray characters around a value: whitespace, a byte
 // order mark (BOM), or quotes that no shell has removed. Names, paths and secrets keep them, so
 // messages must point them out. Thread: any.
@@ -11,6 +13,9 @@ namespace coppice {
 inline constexpr std::string_view kUtf8Bom = "\xef\xbb\xbf";
 
 bool StartsWithUtf16Bom(std::string_view text);
+
+// Returns the text of a user's file or input, without a leading BOM. InvalidArgument for UTF-16.
+StatusOr<std::string> DecodeText(std::string_view bytes);
 
 std::string_view WithoutStrayCharacters(std::string_view text);
 

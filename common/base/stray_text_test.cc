@@ -26,5 +26,16 @@ TEST(StrayText, NamesAndRemovesWhatSurroundsAValue) {
   }
 }
 
+TEST(StrayText, DecodingDropsOnlyALeadingBomAndRefusesUtf16) {
+  using namespace std::string_view_literals;
+  for (const std::string text : {"", "a", " \u00e9\ufeff\r\n"}) {
+    EXPECT_EQ(*DecodeText(text), text);
+    EXPECT_EQ(*DecodeText("\ufeff" + text), text);
+  }
+  for (const std::string_view utf16 : {"\xff\xfez\0"sv, "\xfe\xff\0z"sv, "z\0"sv, "\0z"sv}) {
+    EXPECT_EQ(MessageOf(DecodeText(utf16).status()), "the text is UTF-16; save it as UTF-8");
+  }
+}
+
 }  // namespace
 }  // namespace coppice

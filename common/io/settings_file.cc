@@ -9,6 +9,13 @@
 
 namespace coppice::io {
 
+StatusOr<std::string> ReadTextFile(const std::string& path) {
+  COPPICE_ASSIGN_OR_RETURN(const std::string bytes, ReadSettingsFile(path));
+  StatusOr<std::string> text = DecodeText(bytes);
+  if (!text.ok()) return Annotate(text.status(), "cannot read " + path);
+  return text;
+}
+
 StatusOr<std::string> ReadSettingsFile(const std::string& path) {
   constexpr std::size_t kSettingsBytesMax = std::size_t{256} << 20;
   const auto failure = [&path](const std::string& cause) {

@@ -16,14 +16,9 @@ Status BadAttachFlags(std::string_view why) {
 }
 
 StatusOr<std::string> ReadAttachPassword(const std::string& path) {
-  StatusOr<std::string> contents = io::ReadSettingsFile(path);
+  StatusOr<std::string> contents = io::ReadTextFile(path);
   if (!contents.ok()) return Annotate(contents.status(), "--attach-password-file");
   std::string password = *std::move(contents);
-  if (password.starts_with("\xff\xfe") || password.starts_with("\xfe\xff") ||
-      password.find('\0') < 2) {
-    return BadAttachFlags("--attach-password-file: the file is UTF-16; save it as UTF-8");
-  }
-  if (password.starts_with("\xef\xbb\xbf")) password.erase(0, 3);
   while (password.ends_with('\n') || password.ends_with('\r')) password.pop_back();
   if (password.empty()) return BadAttachFlags("--attach-password-file: the file is empty");
   return password;

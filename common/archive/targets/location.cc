@@ -194,7 +194,7 @@ StatusOr<Location> Location::Resolve(const TargetFlags& flags) {
 }
 
 StatusOr<std::string> WebIdentity::CurrentToken() const {
-  StatusOr<std::string> token = io::ReadSettingsFile(token_file);
+  StatusOr<std::string> token = io::ReadTextFile(token_file);
   if (!token.ok()) return Annotate(token.status(), "AWS_WEB_IDENTITY_TOKEN_FILE");
   absl::StripAsciiWhitespace(&*token);
   if (token->empty()) return BadLocation("AWS_WEB_IDENTITY_TOKEN_FILE: the file is empty");
@@ -203,7 +203,7 @@ StatusOr<std::string> WebIdentity::CurrentToken() const {
 
 StatusOr<S3Credentials> Location::CurrentCredentials() const {
   if (credentials_file.empty()) return credentials;
-  const StatusOr<std::string> file = io::ReadSettingsFile(credentials_file);
+  const StatusOr<std::string> file = io::ReadTextFile(credentials_file);
   if (!file.ok()) return Annotate(file.status(), "the archive's credentials");
   StatusOr<S3Credentials> parsed = ParseCredentials(*file, profile);
   if (!parsed.ok()) return Annotate(parsed.status(), "credentials file " + credentials_file);

@@ -12,10 +12,8 @@
 #include "absl/strings/ascii.h"
 #include "absl/strings/match.h"
 #include "absl/strings/str_split.h"
-#include "absl/strings/strip.h"
 #include "absl/time/time.h"
 #include "common/base/printable.h"
-#include "common/base/stray_text.h"
 
 namespace coppice::archive {
 namespace {
@@ -91,14 +89,10 @@ std::string XmlText(const XmlTree& tree, const std::string& path) {
 }  // namespace
 
 StatusOr<S3Credentials> ParseCredentials(std::string_view file, std::string_view profile) {
-  if (StartsWithUtf16Bom(file)) {
-    return MakeStatus(StatusCode::kInvalidArgument, "it is in UTF-16; save it as UTF-8");
-  }
   const std::string heading = fmt::format("[{}]", profile);
   S3Credentials credentials;
   bool inside = false;
-  for (absl::string_view line :
-       absl::StrSplit(absl::StripPrefix(ToAbsl(file), "\xef\xbb\xbf"), absl::ByAnyChar("\r\n"))) {
+  for (absl::string_view line : absl::StrSplit(ToAbsl(file), absl::ByAnyChar("\r\n"))) {
     line = absl::StripAsciiWhitespace(line);
     if (FromAbsl(line).starts_with('[')) inside = FromAbsl(line).starts_with(heading);
     const std::size_t separator = line.find_first_of("=:");

@@ -2,7 +2,9 @@
 #include <unistd.h>
 
 #include <algorithm>
+#include <cstdio>
 #include <cstdlib>
+#include <fstream>
 #include <map>
 #include <set>
 
@@ -108,13 +110,27 @@ TEST(DirectoryTarget, SegmentsThatAppearDuringAScanLeaveNoHole) {
 
 TEST(S3Text, ReadsOneProfileOfACredentialsFile) {
   const std::string file =
-      "\xef\xbb\xbf[a]\r\nAWS_ACCESS_KEY_ID = id\r\n# aws_session_token = no\r\n"
+      "[a]\r\nAWS_ACCESS_KEY_ID = id\r\n# aws_session_token = no\r\n"
       "aws_secret_access_key=s/=+\r\n[b]\naws_access_key_id=other\naws_session_token=t\n";
   const S3Credentials keys = *ParseCredentials(file, "a");
   EXPECT_EQ(keys.key_id + "," + keys.secret + "," + keys.session_token, "id,s/=+,");
   EXPECT_EQ(MessageOf(ParseCredentials(file, "b").status()),
             "it needs aws_access_key_id and aws_secret_access_key below [b]");
   EXPECT_FALSE(CheckCredentials({"id", "s", "a\r\nHost: x"}).ok());
+}
+
+TEST(Location, ABomIsNoPartOfACredentialOrAToken) {
+  const std::string path = ::testing::TempDir() + "credentials-" + std::to_string(getpid());
+  std::ofstream(path) << "\ufeff[a]\r\naws_access_key_id=id\r\naws_secret_access_key=s\r\n";
+  Location location;
+  location.credentials_file = path;
+  location.profile = "a";
+  EXPECT_EQ(location.CurrentCredentials().value_or(S3Credentials()).key_id, "id");
+  std::ofstream(path) << "\ufefftoken\r\n";
+  WebIdentity identity;
+  identity.token_file = path;
+  EXPECT_EQ(identity.CurrentToken().value_or(""), "token");
+  std::remove(path.c_str());
 }
 
 TEST(S3Text, TheFirstColonOrEqualsSignEndsAKey) {

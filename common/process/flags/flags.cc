@@ -30,11 +30,10 @@ std::string ReadSecret(std::string_view flag, const std::string& path, std::stri
   out = *std::move(contents);
   while (out.ends_with('\n') || out.ends_with('\r')) out.pop_back();
   // These bytes are not stripped: every release must derive the same secret from the same file.
-  if (out.starts_with(kUtf8Bom) || StartsWithUtf16Bom(out) || TrimValue(out) != out) {
+  if (const std::string stray = DescribeStrayCharacters(out); !stray.empty()) {
     warnings.push_back(
-        fmt::format("{}: {} has a byte order mark or surrounding whitespace, which "
-                    "counts as part of the secret; use an identical file on every node",
-                    flag, path));
+        fmt::format("{}: the secret in {} {}, and is used as it is; give every node the same file",
+                    flag, path, stray));
   }
   return out.empty() ? path + " is empty; it must hold the secret that all processes share" : "";
 }

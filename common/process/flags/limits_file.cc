@@ -23,7 +23,7 @@ StatusOr<std::string> ReadLimitsText(const std::string& path) {
     if (info.st_size > kLimitsFileBytesMax)
       return absl::InvalidArgumentError(path + " is larger than 1 MiB");
   }
-  return io::ReadSettingsFile(path);
+  return io::ReadTextFile(path);
 }
 
 // Returns the number of limits.

@@ -28,7 +28,7 @@ TEST(LimitsFile, AUnicodeSpaceNeedsQuotes) {
 
 TEST(LimitsFile, ReadsUsersAndNetworks) {
   const auto limits = ParseLimits(
-      "\xEF\xBB\xBF# batch jobs\r\n\r\nbatch\tuser=\"e \\\"#l\" requests=0.5 bytes=10MiB # why\r\n"
+      "# batch jobs\r\n\r\nbatch\tuser=\"e \\\"#l\" requests=0.5 bytes=10MiB # why\r\n"
       "v4 network=10.2.0.0/16 requests=1\nv6 network=fd00::/8 bytes=1\none network=::1 bytes=1");
   ASSERT_TRUE(limits.ok()) << limits.status();
   ASSERT_EQ(limits->size(), 4U);
@@ -94,6 +94,7 @@ TEST(LimitsFile, ReloadsOnlyAStableAndValidFile) {
   EXPECT_TRUE(reloader.failed());
   EXPECT_FALSE(limited_after("", 2));
   EXPECT_FALSE(reloader.failed());
+  EXPECT_TRUE(limited_after("\ufeffa user=b requests=1\r\n", 2));
   std::remove(settings.limits_file.c_str());
 }
 

@@ -16,7 +16,6 @@
 #include "absl/strings/escaping.h"
 #include "absl/strings/numbers.h"
 #include "common/base/printable.h"
-#include "common/base/stray_text.h"
 #include "common/process/flags/flag_values.h"
 
 namespace coppice::process {
@@ -164,10 +163,6 @@ std::optional<load::Network> ParseNetwork(std::string_view text) {
 }
 
 StatusOr<std::vector<load::Limit>> ParseLimits(std::string_view text) {
-  if (text.starts_with(kUtf8Bom)) text.remove_prefix(kUtf8Bom.size());
-  if (StartsWithUtf16Bom(text)) {
-    return BadLimit("line 1: the file is UTF-16; save it as UTF-8");
-  }
   std::vector<load::Limit> limits;
   for (int number = 1; !text.empty(); ++number) {
     // CR alone ends a line too, or a comment could hide the limits after it.

@@ -316,7 +316,7 @@ def what_coppicectl_cannot_obey():
         client = cluster.node("v1").client
         for endpoint, setting, code, words in (
                 (f"https://{client}", {}, 2, ["does not use TLS"]),
-                (client, {"ETCDCTL_CACERT": "/nowhere"}, 128, ["--cacert /nowhere"]),
+                (client, {"ETCDCTL_CACERT": "/nowhere"}, 128, ["--cacert: cannot read /nowhere: No such file"]),
                 (client, {"ETCDCTL_USER": "root:x", "ETCDCTL_WRITE_OUT": "json"}, 0, []),
                 (client, {"ETCDCTL_COMMAND_TIMEOUT": "soon"}, 1, ["ETCDCTL_COMMAND_TIMEOUT"]),
                 (f"http://{client}", {"ETCDCTL_WRITE_OUT": "json"}, 0, [])):

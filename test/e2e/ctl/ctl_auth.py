@@ -144,6 +144,16 @@ def environment_and_tokens(ctl):
     assert ctl.ok(f"{ANN} get app/piped") == "app/piped\nthe value\n"
 
 
+def a_password_on_stdin_is_text(ctl):
+    ctl.ok(f"{ROOT} user add bom --interactive=false < \ufeffbompw\r\n")
+    ctl.ok("--user=bom:bompw user get bom")
+    ctl.ok("--user=bom user get bom < \ufeffbompw\r\n")
+    for encoding in ("utf-16", "utf-16-le", "utf-16-be"):
+        done = coppicectl.run(ctl.endpoints, "--user=bom", "user", "get", "bom", stdin="bompw\r\n".encode(encoding))
+        assert done.returncode == 3 and "is UTF-16" in done.stderr, done
+    ctl.ok(f"{ROOT} user delete bom")
+
+
 def prompt_hides_the_password(ctl):
     for interrupt in (False, True):
         master, terminal = pty.openpty()
@@ -308,9 +318,9 @@ def main():
     results.case("coppicectl answers as etcdctl does", same_as_etcdctl)
     with open_cluster() as endpoint:
         if results.case("auth enable and status", enable_and_status, Ctl(endpoint)):
-            for case in (environment_and_tokens, prompt_hides_the_password, endpoints_and_snapshots,
-                         watch_outlives_its_token, keep_alive_outlives_its_token, locks_and_elections, mirror,
-                         load_generator, load_generator_logs_in_again):
+            for case in (environment_and_tokens, a_password_on_stdin_is_text, prompt_hides_the_password,
+                         endpoints_and_snapshots, watch_outlives_its_token, keep_alive_outlives_its_token,
+                         locks_and_elections, mirror, load_generator, load_generator_logs_in_again):
                 results.case(case.__name__.replace("_", " "), case, Ctl(endpoint))
     results.case("deploy/local.sh up --auth", local_cluster)
     return results.close()
