@@ -90,7 +90,7 @@ void CheckMetadata(Input& input) {
                      !metadata.values[api::kMaxStalenessKey].empty() ||
                      !metadata.values[api::kMinRevisionKey].empty() ||
                      !metadata.unknown_key.empty();
-  metadata.has_leader = (flags & 2) != 0;
+  metadata.flag = (flags & 2) != 0;
   ListenerDefault by_listener;
   if (!api::ParseListenerDefault(input.Chunk(), by_listener).ok()) by_listener = {};
   CheckConsistency(by_listener);
@@ -99,7 +99,7 @@ void CheckMetadata(Input& input) {
   if (!status.ok()) return CheckOneLine(status);
   CheckConsistency(out);
   COPPICE_CHECK(metadata.unknown_key.empty());
-  COPPICE_CHECK(out.trailers == metadata.any_key && out.require_leader == metadata.has_leader);
+  COPPICE_CHECK(out.trailers == metadata.any_key && out.require_leader == metadata.flag);
 }
 
 void CheckLine(const Status& status) {

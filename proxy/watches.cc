@@ -5,6 +5,7 @@
 #include <utility>
 
 #include "common/api/errors.h"
+#include "common/api/metadata.h"
 #include "common/api/methods.h"
 #include "common/api/relayed.h"
 #include "common/base/coding.h"
@@ -108,8 +109,8 @@ void Watches::OnStart(rpc::Call& call) {
   if (edge_ != nullptr) return edge_->OnStart(call);
   // etcd's Go client gives a watch up after "no leader", and reopens it after any other
   // Unavailable.
-  call.Finish(api::ToStatus(call.metadata().has_leader ? api::EtcdError::kNoLeader
-                                                       : api::EtcdError::kTimeout));
+  call.Finish(api::ToStatus(api::RequiresLeader(call.metadata()) ? api::EtcdError::kNoLeader
+                                                                 : api::EtcdError::kTimeout));
 }
 
 // A call that began before the edge was there has no context, and is finished already.

@@ -245,7 +245,7 @@ TEST_F(EdgeTest, ADefaultWithPrefixesHoldsOnlyForReadsWithinThem) {
 }
 
 TEST_F(EdgeTest, AWeakReadCarriesTheNewestRevisionThatItsConnectionHasRead) {
-  OwnRevisions connection;
+  rpc::ConnectionState connection;
   const auto read = [&](bool serializable, Revision answer) {
     FakeCall call;
     call.connection_ = &connection;

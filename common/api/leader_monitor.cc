@@ -5,6 +5,7 @@
 #include <utility>
 
 #include "common/api/errors.h"
+#include "common/api/metadata.h"
 #include "common/base/mutant.h"
 
 namespace coppice::api {
@@ -35,7 +36,7 @@ void LeaderMonitor::UpdateGroup(Group& group, bool has_leader, Time last_seen) {
 
 bool LeaderMonitor::Add(rpc::Call& call, bool keep_alive) {
   Group& group = keep_alive ? keep_alives_ : others_;
-  if (!call.metadata().has_leader) return true;
+  if (!RequiresLeader(call.metadata())) return true;
   if (!group.has_leader) {
     call.Finish(ToStatus(EtcdError::kNoLeader));
     return false;

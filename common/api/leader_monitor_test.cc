@@ -12,7 +12,7 @@ namespace {
 class LeaderMonitorTest : public testing::Test {
  protected:
   LeaderMonitorTest() {
-    call_.metadata_.has_leader = true;
+    call_.metadata_.flag = true;
     EXPECT_TRUE(monitor_.Add(call_));
   }
 
@@ -44,7 +44,7 @@ TEST_F(LeaderMonitorTest, ALossThatIsDetectedLateLeavesHalfAnElectionTimeout) {
 TEST_F(LeaderMonitorTest, RefusesNewCallsAtOnceAndLeavesPlainAndRemovedOnesAlone) {
   FakeCall plain;
   FakeCall late;
-  late.metadata_.has_leader = true;
+  late.metadata_.flag = true;
   monitor_.Update(false);
   EXPECT_TRUE(monitor_.Add(plain));
   EXPECT_FALSE(monitor_.Add(late));

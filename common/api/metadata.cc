@@ -303,6 +303,10 @@ std::string_view NameOf(ReadMode mode) {
   return "unknown";
 }
 
+bool RequiresLeader(const rpc::Metadata& metadata) {
+  return metadata.flag;
+}
+
 Status ResolveConsistency(const rpc::Metadata& metadata, bool serializable,
                           const Consistency& listener_default, Consistency& out) {
   if (serializable) {
@@ -311,7 +315,7 @@ Status ResolveConsistency(const rpc::Metadata& metadata, bool serializable,
   } else {
     out = listener_default;
   }
-  out.require_leader = metadata.has_leader;
+  out.require_leader = RequiresLeader(metadata);
   out.trailers = metadata.any_key;
   return metadata.any_key ? ApplyMetadata(metadata, out) : OkStatus();
 }

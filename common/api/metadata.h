@@ -22,9 +22,13 @@ namespace coppice::api {
 enum MetadataKey : std::uint8_t { kConsistencyKey, kMaxStalenessKey, kMinRevisionKey };
 constexpr rpc::MetadataKeys kMetadataKeys{
     .names = {"coppice-consistency", "coppice-max-staleness", "coppice-min-revision"},
+    .flag = "hasleader",
     .prefix = "coppice-",
     .varying_trailer = "coppice-staleness",
     .exposed_trailers = "coppice-served-by, coppice-served-consistency, coppice-staleness"};
+
+// Whether the call has etcd's `hasleader: true`.
+bool RequiresLeader(const rpc::Metadata& metadata);
 
 // What a request may be served from, by docs/using/consistency.md: its own coppice-* metadata
 // first, then etcd's `serializable` flag, then the listener's default. Metadata that bounds without

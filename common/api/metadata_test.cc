@@ -143,7 +143,7 @@ TEST(Consistency, UnknownValuesAreRefusedByNameWithWhatIsAccepted) {
 
 TEST(Consistency, RequireLeaderComesFromHasLeader) {
   rpc::Metadata metadata;
-  metadata.has_leader = true;
+  metadata.flag = true;
   Consistency out;
   ASSERT_TRUE(ResolveConsistency(metadata, false, {}, out).ok());
   EXPECT_TRUE(out.require_leader);

@@ -8,10 +8,10 @@
 #include <string_view>
 #include <utility>
 
+#include "common/api/own_revision.h"
 #include "common/api/part_source.h"
 #include "common/base/consistency.h"
 #include "common/base/listener_default.h"
-#include "common/base/own_revision.h"
 #include "common/base/shared_bytes.h"
 #include "common/base/status.h"
 #include "common/base/time.h"

@@ -4,14 +4,20 @@
 #include <string_view>
 
 #include "common/api/node.h"
+#include "common/api/own_revision.h"
 #include "common/api/relayed.h"
 #include "common/api/wire/parse.h"
 #include "common/base/coding.h"
-#include "common/base/own_revision.h"
 #include "common/rpc/server.h"
 
 // These functions maintain the OwnRevisions of a call's connection. Thread: the call's loop's.
 namespace coppice::api {
+
+// Null if the connection is gone, or carries no other call.
+inline OwnRevisions* OwnRevisionsOf(rpc::Call& call) {
+  rpc::ConnectionState* const state = call.connection_state();
+  return state == nullptr ? nullptr : &state->As<OwnRevisions>();
+}
 
 inline bool MayChangeKeys(Method method, std::string_view request) {
   if (method == Method::kTxn) return !OnlyReads(method, request);
@@ -19,13 +25,13 @@ inline bool MayChangeKeys(Method method, std::string_view request) {
 }
 
 inline void RaiseOwnRevision(rpc::Call& call, Revision revision) {
-  OwnRevisions* const own = call.own_revisions();
+  OwnRevisions* const own = OwnRevisionsOf(call);
   if (own != nullptr && revision > own->written.revision) own->written = {.revision = revision};
 }
 
 inline void RaiseWriteRevision(rpc::Call& call, Revision revision) {
   RaiseOwnRevision(call, revision);
-  OwnRevisions* const own = call.own_revisions();
+  OwnRevisions* const own = OwnRevisionsOf(call);
   if (own != nullptr) own->last_write = std::max(own->last_write, revision);
 }
 
@@ -37,7 +43,7 @@ inline void RaiseWriteRevision(rpc::Call& call, Method method, std::string_view 
 
 // An answer at the same revision shows that it is available, so the next read may wait for it anew.
 inline void RaiseReadRevision(rpc::Call& call, Revision revision) {
-  OwnRevisions* const own = call.own_revisions();
+  OwnRevisions* const own = OwnRevisionsOf(call);
   if (own != nullptr && revision >= own->read.revision) own->read = {.revision = revision};
 }
 
@@ -81,7 +87,7 @@ inline void NoteResponse(rpc::Call& call, Method method, std::string_view reques
 // anyway.
 inline void AwaitOwnRevisions(rpc::Call& call, Time now, Request& read) {
   if (WithoutLease(read.consistency.mode) == ReadMode::kLinearizable) return;
-  OwnRevisions* const own = call.own_revisions();
+  OwnRevisions* const own = OwnRevisionsOf(call);
   if (own == nullptr || !OnlyReads(read.method, read.bytes)) return;
   const auto await = [&](OwnRevision& of_connection, OwnRevision& of_read) {
     if (of_connection.revision <= read.consistency.min_revision) return;

@@ -39,7 +39,7 @@ class RequestStreamTest : public testing::Test {
       if (spec.path == "/etcdserverpb.Lease/LeaseKeepAlive") stream_ = spec.handler;
     }
     call_.metadata_.token = "t";
-    call_.metadata_.has_leader = true;
+    call_.metadata_.flag = true;
     stream_->OnStart(call_);
   }
   void Answer(std::size_t i, std::string_view message) {

@@ -43,8 +43,8 @@ io::Origin ServerCall::origin() const {
   return session_ == nullptr ? io::Origin() : session_->origin();
 }
 
-OwnRevisions* ServerCall::own_revisions() {
-  return session_ == nullptr ? nullptr : &session_->own_revisions();
+ConnectionState* ServerCall::connection_state() {
+  return session_ == nullptr ? nullptr : &session_->connection_state();
 }
 
 std::string_view ServerCall::common_name() const {

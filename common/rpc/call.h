@@ -32,7 +32,7 @@ class ServerCall final : public Call,
   Time deadline() const override { return due; }
   int listener() const override;
   io::Origin origin() const override;
-  OwnRevisions* own_revisions() override;
+  ConnectionState* connection_state() override;
   std::string_view common_name() const override;
   void Write(std::span<const std::string_view> pieces) override;
   void BeginParts(std::size_t total) override;

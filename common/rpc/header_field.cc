@@ -83,8 +83,8 @@ std::uint32_t ContentTypeFlags(std::string_view value) {
   return TextFlags(value) | FlagIf(value.starts_with("application/grpc"), HeaderField::kGrpc);
 }
 
-std::uint32_t HasLeaderFlags(std::string_view value) {
-  return TextFlags(value) | FlagIf(value == "true", HeaderField::kNeedsLeader);
+std::uint32_t FlagKeyFlags(std::string_view value) {
+  return TextFlags(value) | FlagIf(value == "true", HeaderField::kFlagSet);
 }
 
 }  // namespace
@@ -120,11 +120,11 @@ const HeaderField::Rule& HeaderField::Classify(std::string_view name, const Meta
   static constexpr Rule kMetadata[] = {
       {"token", Use::kToken},
       {"authorization", Use::kAuthorization},
-      {"hasleader", Use::kNone, 0, HasLeaderFlags},
       {"traceparent", Use::kTraceparent},
   };
   static constexpr Rule kBadName{"", Use::kNone, kInvalid};
   static constexpr Rule kKey{"", Use::kKey, kAnyKey};
+  static constexpr Rule kFlagKey{"", Use::kNone, 0, FlagKeyFlags};
   static constexpr Rule kUnknownKey{"", Use::kUnknownKey, kAnyKey};
   static constexpr Rule kOther{""};
   for (const Rule& rule : kHttp) {
@@ -134,6 +134,7 @@ const HeaderField::Rule& HeaderField::Classify(std::string_view name, const Meta
   for (const Rule& rule : kMetadata) {
     if (rule.name == key) return rule;
   }
+  if (keys.IsFlag(key)) return kFlagKey;
   if (const std::optional<std::size_t> place = keys.Find(key)) {
     key_ = static_cast<std::uint8_t>(*place);
     return kKey;

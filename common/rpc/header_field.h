@@ -52,7 +52,7 @@ class HeaderField {
     kAbsolutePath = 1U << 12,
     kAsteriskPath = 1U << 13,
     kGrpc = 1U << 14,
-    kNeedsLeader = 1U << 15,
+    kFlagSet = 1U << 15,  // MetadataKeys::flag is "true"
     kAnyKey = 1U << 16,
     kGrpcOnly = 1U << 17,  // HTTP forbids the value, but etcd's gRPC server accepts it
   };

@@ -15,6 +15,8 @@ struct MetadataKeys {
 
   // In lower case. Unused places are empty.
   std::array<std::string_view, kMax> names{};
+  // A key that only sets Metadata::flag, if its value is "true". Repeating it costs no copy.
+  std::string_view flag{};
   // Any other key that begins with this is reported as unknown. Empty: none is.
   std::string_view prefix{};
   // A trailer whose value differs in every response, and so stays out of the HPACK table.
@@ -32,6 +34,7 @@ struct MetadataKeys {
     }
     return std::nullopt;
   }
+  bool IsFlag(std::string_view name) const { return !flag.empty() && name == flag; }
   bool HasPrefix(std::string_view name) const {
     return !prefix.empty() && name.starts_with(prefix);
   }

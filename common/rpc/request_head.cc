@@ -149,7 +149,7 @@ void RequestHead::Keep(Field& field, std::string_view value, std::string& text) 
 }
 
 void RequestHead::Resolve(const std::string& text, Metadata& metadata) const {
-  metadata.has_leader = Has(HeaderField::kNeedsLeader);
+  metadata.flag = Has(HeaderField::kFlagSet);
   metadata.any_key = Has(HeaderField::kAnyKey);
   if (text.empty()) return;
   const std::string_view all = text;

@@ -13,7 +13,6 @@
 #include <vector>
 
 #include "common/base/account.h"
-#include "common/base/own_revision.h"
 #include "common/base/shared_bytes.h"
 #include "common/base/status.h"
 #include "common/base/time.h"
@@ -23,6 +22,7 @@
 #include "common/io/newcomer_work.h"
 #include "common/io/stream.h"
 #include "common/rpc/connection_options.h"
+#include "common/rpc/connection_state.h"
 #include "common/rpc/http/access.h"
 #include "common/rpc/loop_choice.h"
 #include "common/rpc/metadata_keys.h"
@@ -40,8 +40,8 @@ struct Metadata {
   std::array<std::string_view, MetadataKeys::kMax> values{};
   std::string_view token{};        // token, or authorization
   std::string_view unknown_key{};  // the name of another header with those keys' prefix, if any
-  bool has_leader = false;         // hasleader: true
-  bool any_key = false;            // one of the keys or an unknown one came, even without a value
+  bool flag = false;               // MetadataKeys::flag is "true"
+  bool any_key = false;            // one of the names or an unknown key came, even without a value
   // Every call has a Metadata, so this view is split to keep its size in the padding above.
   std::uint8_t traceparent_size = 0;
   const char* traceparent_data = nullptr;
@@ -97,7 +97,7 @@ class Call {
   virtual Time opened_at() const { return kNever; }  // when its headers came; kNever: unknown
   virtual io::Origin origin() const { return {}; }
   // Shared by the connection's calls. Null if it is gone, or carries no other call.
-  virtual OwnRevisions* own_revisions() { return nullptr; }
+  virtual ConnectionState* connection_state() { return nullptr; }
   // The common name of a gRPC client's verified certificate, if that may name a user; else empty.
   // The view lives as long as the call.
   virtual std::string_view common_name() const { return {}; }

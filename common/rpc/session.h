@@ -96,7 +96,7 @@ class ServerSession {
   ServerCore& core() { return core_; }
   ResponseWriter::Wire& wire() { return wire_; }
   int listener() const { return listener_; }
-  OwnRevisions& own_revisions() { return own_revisions_; }
+  ConnectionState& connection_state() { return connection_state_; }
   io::Origin origin() const { return host_.origin(); }
   std::uint64_t delivered_bytes() const { return host_.delivered_bytes(); }
   ReceiveWindows& windows() { return windows_; }
@@ -155,7 +155,7 @@ class ServerSession {
   Host& host_;
   const std::string common_name_{host_.common_name()};  // calls may outlive the TLS filter
   const int listener_;
-  OwnRevisions own_revisions_;
+  ConnectionState connection_state_;
   nghttp2_session* session_ = nullptr;
   ResponseWriter::Wire wire_{core_};
   RequestHead head_;

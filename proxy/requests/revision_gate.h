@@ -5,7 +5,7 @@
 #include <optional>
 #include <utility>
 
-#include "common/base/own_revision.h"
+#include "common/api/own_revision.h"
 #include "common/io/turns.h"
 #include "proxy/pool/pool.h"
 #include "proxy/requests/member_calls.h"

@@ -6,7 +6,7 @@
 #include <iterator>
 #include <utility>
 
-#include "common/base/own_revision.h"
+#include "common/api/own_revision.h"
 #include "test/check/check_connections.h"
 #include "test/check/check_keys.h"
 #include "test/check/check_revisions.h"

@@ -2,7 +2,7 @@
 
 #include <gtest/gtest.h>
 
-#include "common/base/own_revision.h"
+#include "common/api/own_revision.h"
 #include "test/check/check_script.h"
 
 namespace coppice::loadgen {

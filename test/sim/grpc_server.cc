@@ -50,7 +50,7 @@ class GrpcPort::ServerCall final : public rpc::Call {
   const rpc::Metadata& metadata() const override { return metadata_; }
   Time deadline() const override { return due_; }
   int listener() const override;
-  OwnRevisions* own_revisions() override;
+  rpc::ConnectionState* connection_state() override;
   void Write(std::span<const std::string_view> pieces) override;
   void BeginParts(std::size_t total) override;
   void AppendPart(std::string_view part) override;
@@ -104,7 +104,7 @@ class GrpcPort::Channel final : public SocketHandler,
   }
 
   io::Loop& loop() { return target_.slot->loop(); }
-  OwnRevisions& own_revisions() { return own_revisions_; }
+  rpc::ConnectionState& connection_state() { return connection_state_; }
   Coverage& coverage() { return target_.slot->process().fabric().coverage; }
   Streams* streams() { return target_.slot->process().fabric().streams; }
   const rpc::MethodSpec* FindMethod(std::string_view path) const {
@@ -181,7 +181,7 @@ class GrpcPort::Channel final : public SocketHandler,
       opened.heard_ = true;
       opened.method_->handler->OnStart(opened);
       if (streams() == nullptr || opened.finished_) return;
-      opened.checked_ = streams()->Opened(*target_.slot, opened.path_, opened.metadata_.has_leader);
+      opened.checked_ = streams()->Opened(*target_.slot, opened.path_, opened.metadata_.flag);
     }
   }
   void End(std::uint32_t number) {
@@ -214,7 +214,7 @@ class GrpcPort::Channel final : public SocketHandler,
   const Target target_;
   const std::uint64_t flow_;
   const int listener_;
-  OwnRevisions own_revisions_;
+  rpc::ConnectionState connection_state_;
   bool closed_ = false;
   std::string out_;
   std::map<std::uint32_t, std::unique_ptr<ServerCall>> calls_;
@@ -228,7 +228,7 @@ GrpcPort::ServerCall::ServerCall(Channel& channel, std::uint32_t number, std::st
   metadata_.values[api::kMaxStalenessKey] = TakeText(left);
   metadata_.values[api::kMinRevisionKey] = TakeText(left);
   metadata_.token = TakeText(left);
-  metadata_.has_leader = left[0] != 0;
+  metadata_.flag = left[0] != 0;
   const auto timeout = static_cast<Micros>(GetLe<std::uint64_t>(left.data() + 1));
   metadata_.any_key = !metadata_.values[api::kConsistencyKey].empty() ||
                       !metadata_.values[api::kMaxStalenessKey].empty() ||
@@ -240,8 +240,8 @@ int GrpcPort::ServerCall::listener() const {
   return channel_.listener_;
 }
 
-OwnRevisions* GrpcPort::ServerCall::own_revisions() {
-  return &channel_.own_revisions();
+rpc::ConnectionState* GrpcPort::ServerCall::connection_state() {
+  return &channel_.connection_state();
 }
 
 LifetimeChecker* GrpcPort::ServerCall::checker() const {

@@ -64,7 +64,7 @@ class ConfinedEdgeTest : public testing::Test {
   }
   FakeCall& Send(Method method, const google::protobuf::MessageLite& request) {
     FakeCall& call = calls_.emplace_back();
-    call.connection_ = &own_;
+    call.connection_ = &connection_;
     for (const rpc::MethodSpec& spec : specs_) {
       if (spec.path == FindMethod(method)->path)
         spec.handler->OnMessage(call, request.SerializeAsString());
@@ -79,7 +79,7 @@ class ConfinedEdgeTest : public testing::Test {
   void Answer(std::string_view response) { node_.repliers_.back()->Ok({&response, 1}, {}); }
 
   io::Loop loop_{"test"};
-  OwnRevisions own_;
+  rpc::ConnectionState connection_;
   std::deque<FakeCall> calls_;
   FakeNode node_;
   std::unique_ptr<Edge> edge_;
@@ -119,7 +119,7 @@ TEST_F(ConfinedEdgeTest, ASharedResponseIsStrippedAsItsClientTakesIt) {
   node_.repliers_.back()->OnShared(shared);
   Answer(shared.view());
   EXPECT_LT(call.messages_.at(0).size(), shared.size() / 2);
-  EXPECT_EQ(own_.read.revision, 77);
+  EXPECT_EQ(connection_.As<OwnRevisions>().read.revision, 77);
   auto* const sender = static_cast<CallState*>(call.context);
   while (!call.finished_) {
     call.unsent_ = 0;

@@ -17,7 +17,7 @@ class FakeCall final : public rpc::Call {
   const rpc::Metadata& metadata() const override { return metadata_; }
   Time deadline() const override { return deadline_; }
   int listener() const override { return listener_; }
-  OwnRevisions* own_revisions() override { return connection_; }
+  rpc::ConnectionState* connection_state() override { return connection_; }
   std::string_view common_name() const override { return common_name_; }
   void Write(std::span<const std::string_view> pieces) override {
     std::string& message = messages_.emplace_back();
@@ -45,7 +45,7 @@ class FakeCall final : public rpc::Call {
   rpc::Metadata metadata_;
   Time deadline_ = kNever;
   int listener_ = 0;
-  OwnRevisions* connection_ = nullptr;
+  rpc::ConnectionState* connection_ = nullptr;
   std::string common_name_;
   std::size_t unsent_ = 0;
   std::size_t announced_ = 0;

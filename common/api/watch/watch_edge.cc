@@ -167,7 +167,7 @@ class WatchEdge::Stream final : public WatchOut,
   void ApplyBackPressure() { call_.SetReading(!session_.backlogged()); }
   // Returns the revision at which an admitted watch may open, given that of its read.
   Revision EarliestStart(const WatchSession::Admission& admission, Revision read) {
-    const OwnRevisions* const own = call_.own_revisions();
+    const OwnRevisions* const own = OwnRevisionsOf(call_);
     if (!listener.local_watches || admission.has_start || own == nullptr) return read;
     return std::max({read, own->written.revision, own->read.revision});
   }

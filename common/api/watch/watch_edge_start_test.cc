@@ -131,8 +131,10 @@ TEST_F(WatchStartTest, ALocalStartNeedsNoRoundUnlessTheStreamAsksForOne) {
 
 TEST_F(WatchStartTest, ALocalStartIsNotBeforeWhatTheConnectionHasWrittenOrRead) {
   call_.listener_ = 2;
-  OwnRevisions own{.written = {.revision = 11}, .read = {}};
-  call_.connection_ = &own;
+  rpc::ConnectionState connection;
+  call_.connection_ = &connection;
+  auto& own = connection.As<OwnRevisions>();
+  own.written.revision = 11;
   at_once_ = true;
   Create(0);
   own.read.revision = 12;

@@ -158,7 +158,7 @@ TEST_F(WatchEdgeTest, BadMetadataIsRefused) {
 }
 
 TEST_F(WatchEdgeTest, AnAdmissionWaitsForALeaderEvenOnAStreamThatRequiresOne) {
-  call_.metadata_.has_leader = true;
+  call_.metadata_.flag = true;
   edge_.OnStart(call_);
   edge_.OnMessage(call_, Create("k"));
   EXPECT_TRUE(Response(0).created());

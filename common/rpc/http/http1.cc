@@ -40,8 +40,8 @@ Status ReadCallHeaders(const Http1Request& request, ServerCore& core, PlainHeade
                           "invalid grpc-timeout: give a number and a unit, such as 5S or 500m");
       }
       headers.deadline = core.loop.Refresh() + *timeout;
-    } else if (name == "hasleader") {
-      headers.has_leader = headers.has_leader || value == "true";
+    } else if (core.options.keys.IsFlag(name)) {
+      headers.flag = headers.flag || value == "true";
     } else if (name == "token") {
       if (headers.token.empty()) headers.token = value;
     } else if (name == "authorization") {

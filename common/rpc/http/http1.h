@@ -82,7 +82,7 @@ class Http1Session final : private PlainCall::Client, private Upload::Sender {
   std::uint64_t delivered_bytes() const override { return host_->delivered_bytes(); }
   int listener() const override { return host_->listener(); }
   io::Origin origin() const override { return host_->origin(); }
-  OwnRevisions* own_revisions() override { return &own_revisions_; }
+  ConnectionState* connection_state() override { return &connection_state_; }
   Upload* upload() override { return upload_.get(); }
 
   std::uint64_t received_bytes() const override { return received_bytes_; }
@@ -92,7 +92,7 @@ class Http1Session final : private PlainCall::Client, private Upload::Sender {
   const HttpHandler& handler_;
   ServerCore* const core_ = nullptr;
   Host* const host_ = nullptr;
-  OwnRevisions own_revisions_;
+  ConnectionState connection_state_;
   std::string unread_;
   bool closing_ = false;
   bool last_response_ = false;

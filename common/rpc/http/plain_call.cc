@@ -65,7 +65,7 @@ PlainCall::PlainCall(io::Loop& loop, Client& client, Transcoder& transcoder,
       headers_(std::move(headers)),
       metadata_{.token = headers_.token,
                 .unknown_key = headers_.unknown_key,
-                .has_leader = headers_.has_leader,
+                .flag = headers_.flag,
                 .any_key = headers_.any_key},
       messages_(std::move(messages)) {
   std::copy(headers_.values.begin(), headers_.values.end(), metadata_.values.begin());

@@ -27,7 +27,7 @@ struct PlainHeaders {
   std::string token{};
   std::string unknown_key{};
   std::string traceparent{};
-  bool has_leader = false;
+  bool flag = false;
   bool any_key = false;
   Time deadline = kNever;
 };
@@ -58,7 +58,7 @@ class PlainCall final : public Call, public std::enable_shared_from_this<PlainCa
     virtual std::uint64_t delivered_bytes() const { return 0; }  // as Call's
     virtual int listener() const = 0;
     virtual io::Origin origin() const = 0;
-    virtual OwnRevisions* own_revisions() { return nullptr; }  // as Call's
+    virtual ConnectionState* connection_state() { return nullptr; }  // as Call's
   };
 
   // Of a POST. Null: it calls nothing, and `client` has the answer.
@@ -101,8 +101,8 @@ class PlainCall final : public Call, public std::enable_shared_from_this<PlainCa
   io::Origin origin() const override {
     return client_ == nullptr ? io::Origin() : client_->origin();
   }
-  OwnRevisions* own_revisions() override {
-    return client_ == nullptr ? nullptr : client_->own_revisions();
+  ConnectionState* connection_state() override {
+    return client_ == nullptr ? nullptr : client_->connection_state();
   }
   void Write(std::span<const std::string_view> pieces) override;
   void BeginParts(std::size_t total) override;

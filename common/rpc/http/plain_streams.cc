@@ -74,7 +74,7 @@ class PlainStream final : private PlainCall::Client {
     PlainHeaders headers{.token = std::string(said.token),
                          .unknown_key = std::string(said.unknown_key),
                          .traceparent = std::string(said.traceparent()),
-                         .has_leader = said.has_leader,
+                         .flag = said.flag,
                          .any_key = said.any_key,
                          .deadline = call_.deadline()};
     std::copy(said.values.begin(), said.values.end(), headers.values.begin());
@@ -109,7 +109,7 @@ class PlainStream final : private PlainCall::Client {
   std::uint64_t delivered_bytes() const override { return call_.delivered_bytes(); }
   int listener() const override { return call_.listener(); }
   io::Origin origin() const override { return call_.origin(); }
-  OwnRevisions* own_revisions() override { return call_.own_revisions(); }
+  ConnectionState* connection_state() override { return call_.connection_state(); }
 
   ServerCall& call_;
   const HttpRoute route_;

@@ -53,7 +53,7 @@ class Unary final : public Counting {
       std::string text(m.values[0]);
       text.append("|").append(m.values[1]).append("|").append(m.values[2]);
       text.append("|").append(m.token).append("|").append(m.unknown_key);
-      text.append(m.has_leader ? "|leader" : "|").append(m.any_key ? "|any" : "|");
+      text.append(m.flag ? "|leader" : "|").append(m.any_key ? "|any" : "|");
       Reply(call, text);
       const std::pair<std::string_view, std::string_view> trailers[] = {
           {"coppice-served-by", "test"}, {"coppice-staleness", "12ms"}};

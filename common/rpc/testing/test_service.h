@@ -44,6 +44,7 @@ class LoopThread {
 // The keys that the method Unary reports.
 constexpr MetadataKeys kTestKeys{
     .names = {"coppice-consistency", "coppice-max-staleness", "coppice-min-revision"},
+    .flag = "hasleader",
     .prefix = "coppice-",
     .varying_trailer = "coppice-staleness"};
 

@@ -1,6 +1,6 @@
 #include "test/check/check_connections.h"
 
-#include "common/base/own_revision.h"
+#include "common/api/own_revision.h"
 #include "test/sim/checks/checks.h"
 
 namespace coppice::sim {

@@ -17,7 +17,8 @@ struct OwnRevision {
   Time WaitUntil(Micros round_trip) const { return since + round_trip + kWait; }
 };
 
-// OwnRevisions holds the newest revisions that one client connection has seen.
+// OwnRevisions holds the newest revisions that one client connection has seen. It lives in the
+// rpc::ConnectionState, so every member begins as 0.
 struct OwnRevisions {
   // Of its writes and events. A node often lacks it, so a read waits before it is served.
   OwnRevision written;
