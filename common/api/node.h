@@ -8,6 +8,7 @@
 #include <string_view>
 #include <utility>
 
+#include "common/api/flow_control.h"
 #include "common/api/own_revision.h"
 #include "common/api/part_source.h"
 #include "common/base/consistency.h"
@@ -147,29 +148,9 @@ struct Request {
 
 // Where the answer goes. Exactly one of Ok, Parts or Fail is called, once, on the request's loop.
 // Holding one past the client's cancellation is harmless: the answer is dropped.
-class Replier {
+class Replier : public FlowControl {
  public:
   virtual ~Replier() = default;
-  // False once the client has canceled, or is gone: work that has not begun may be dropped.
-  virtual bool IsAwaited() const { return true; }
-  // Asked before a large answer to a read is made. True: the client has no room for `bytes` now.
-  // This replier is spent then, and the read is served anew once there is room.
-  virtual bool Postpone(std::uint64_t /*bytes*/) { return false; }
-  // The write has begun to wait for read lease holders, and must give up any capacity that it
-  // shares with other clients. May be called repeatedly.
-  virtual void OnHeld() {}
-  // As rpc::Call's.
-  virtual bool MayDelay(bool /*refused*/) const { return true; }
-  // A rate limit delays the request by `wait`, or refuses it after that time.
-  virtual void OnLimited(Micros /*wait*/) {}
-  // A proxy has put the request into that group (DelaySource::Explain). Returns true if the caller
-  // enforces the deadline, and then stops awaiting the answer, so that the proxy need not track it.
-  virtual bool OnGrouped(std::uint64_t /*group*/) { return false; }
-  // The read is queued behind other responses. Restarts its default timeout and
-  // returns the new deadline, or returns 0 if the deadline is fixed.
-  virtual Time ExtendDeadline() { return 0; }
-  // Ok follows at once with these bytes, which may be kept by reference.
-  virtual void OnShared(const SharedBytes& /*response*/) {}
   // The response message is the concatenation of `pieces`.
   virtual void Ok(std::span<const std::string_view> pieces, const Served& served) = 0;
   virtual void Fail(const Status& status) = 0;
@@ -183,14 +164,6 @@ class Replier {
 // wrapper overrides only those that it observes.
 class ForwardingReplier : public Replier {
  public:
-  bool IsAwaited() const override { return replier_->IsAwaited(); }
-  bool Postpone(std::uint64_t bytes) override { return replier_->Postpone(bytes); }
-  void OnHeld() override { replier_->OnHeld(); }
-  bool MayDelay(bool refused) const override { return replier_->MayDelay(refused); }
-  void OnLimited(Micros wait) override { replier_->OnLimited(wait); }
-  bool OnGrouped(std::uint64_t group) override { return replier_->OnGrouped(group); }
-  Time ExtendDeadline() override { return replier_->ExtendDeadline(); }
-  void OnShared(const SharedBytes& response) override { replier_->OnShared(response); }
   void Ok(std::span<const std::string_view> pieces, const Served& served) override {
     replier_->Ok(pieces, served);
   }
@@ -201,7 +174,9 @@ class ForwardingReplier : public Replier {
   void FailNotProposed(const Status& status) override { replier_->FailNotProposed(status); }
 
  protected:
-  explicit ForwardingReplier(std::unique_ptr<Replier> replier) : replier_(std::move(replier)) {}
+  explicit ForwardingReplier(std::unique_ptr<Replier> replier) : replier_(std::move(replier)) {
+    caller_ = replier_.get();
+  }
 
   std::unique_ptr<Replier> replier_;
 };

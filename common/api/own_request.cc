@@ -11,28 +11,30 @@ namespace {
 
 constexpr std::uint64_t kOwnReplyReserveMax = 2U << 20;  // before the bytes have arrived
 
-// Holds the request's bytes and principal for as long as the node holds the replier.
+// Holds the request's bytes and principal for as long as the node holds the replier. `caller_` is
+// null once the request is answered or postponed, because `answers_` may be gone then.
 class OwnReplier final : public Replier {
  public:
   // Points the views of `request` to copies.
   OwnReplier(Request& request, std::string bytes, OwnAnswers& answers)
       : bytes_(std::move(bytes)), answers_(answers) {
+    caller_ = &answers;
     request.bytes = bytes_;
     bytes_.append(request.principal.token).append(request.principal.name);
     request.PointTo(bytes_.data());
   }
   ~OwnReplier() override {
-    if (!answered_) answers_.OnAnswer(ToStatus(EtcdError::kStopped), {});
+    if (caller_ != nullptr) answers_.OnAnswer(ToStatus(EtcdError::kStopped), {});
   }
   OwnReplier(const OwnReplier&) = delete;
   OwnReplier& operator=(const OwnReplier&) = delete;
 
-  bool IsAwaited() const override { return !answered_ && answers_.IsAwaited(); }
+  bool IsAwaited() const override { return caller_ != nullptr && caller_->IsAwaited(); }
   bool Postpone(std::uint64_t bytes) override {
-    answered_ = answers_.Postpone(bytes);
-    return answered_;
+    if (!answers_.Postpone(bytes)) return false;
+    caller_ = nullptr;
+    return true;
   }
-  Time ExtendDeadline() override { return answers_.ExtendDeadline(); }
   void Ok(std::span<const std::string_view> pieces, const Served& served) override {
     answers_.OnServed(served);
     std::string response;
@@ -46,7 +48,7 @@ class OwnReplier final : public Replier {
     // Whoever answers may destroy the replier on return: what is to come holds itself.
     const auto rest = std::make_shared<Rest>(Rest{std::move(source), {}, &answers_});
     rest->bytes.reserve(std::min<std::uint64_t>(total, kOwnReplyReserveMax));
-    answered_ = true;
+    caller_ = nullptr;
     rest->source->SetReady([rest] { Gather(rest); });
     Gather(rest);
   }
@@ -71,13 +73,12 @@ class OwnReplier final : public Replier {
   }
 
   void Answer(const Status& status, std::string_view response) {
-    answered_ = true;
+    caller_ = nullptr;
     answers_.OnAnswer(status, response);
   }
 
   std::string bytes_;
   OwnAnswers& answers_;
-  bool answered_ = false;
 };
 
 }  // namespace

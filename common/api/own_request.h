@@ -10,17 +10,14 @@
 namespace coppice::api {
 
 // OwnAnswers takes the answers to requests that a service makes of its own node (MakeOwnRequest).
-class OwnAnswers {
+// OnAnswer also follows if IsAwaited was false, but may then hide that a write was applied. It does
+// not follow if Postpone returns true, after which this object may be gone.
+class OwnAnswers : public FlowControl {
  public:
   // A response whole, or why there is none. May destroy this object.
   virtual void OnAnswer(const Status& status, std::string_view response) = 0;
   // Precedes an OnAnswer with a response.
   virtual void OnServed(const Served& /*served*/) {}
-  // As Replier's. OnAnswer follows also after false, but may then hide that a write was applied.
-  virtual bool IsAwaited() const { return true; }
-  // As Replier's. After true there is no OnAnswer, and this object may be gone.
-  virtual bool Postpone(std::uint64_t /*bytes*/) { return false; }
-  virtual Time ExtendDeadline() { return 0; }
 
  protected:
   ~OwnAnswers() = default;

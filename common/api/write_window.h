@@ -16,7 +16,7 @@ namespace coppice::api {
 // order of arrival. The leader refuses writes beyond its budgets for a forwarding connection
 // (links::RequestServer) and for uncommitted entries; the window keeps a burst below both. A queued
 // write stays charged to its client's connection, which bounds the queue. A write that waits for
-// a read lease leaves the window (Replier::OnHeld), as it counts against neither budget.
+// a read lease leaves the window (FlowControl::OnHeld), as it counts against neither budget.
 // A leader with little memory, or with many such windows, may still refuse a write as one too many.
 // The window then shrinks to what is in flight, and the write queues again.
 // Thread: the loop's. The node may hold repliers longer than the window lives.

@@ -78,7 +78,7 @@ class Coalescer {
 
   // Leaves a written group its first waiter and gives each other a group of its own, unshared and
   // not written yet: for an answer that there is no memory to share. Waiters whose
-  // clients have no room for its `bytes` leave (api::Replier::Postpone).
+  // clients have no room for its `bytes` leave (api::FlowControl::Postpone).
   std::vector<GroupId> Scatter(Time now, GroupId id, std::uint64_t bytes);
 
   // Gives each waiter with another principal than the group's a group of its own, unshared and not
@@ -98,11 +98,11 @@ class Coalescer {
   void Fail(GroupId id, const Status& status, bool not_proposed = false);
   // Removes the oldest waiter of a written group, which ends with its last. Null once it is over.
   std::unique_ptr<api::Replier> TakeFirst(GroupId id);
-  void ExtendDeadlines(GroupId id);  // api::Replier::ExtendDeadline
+  void ExtendDeadlines(GroupId id);  // api::FlowControl::ExtendDeadline
 
   // Whether any of the group's clients still waits.
   bool IsAwaited(GroupId id) const;
-  // Passes api::Replier::OnHeld to the client of a write, which is alone in its group.
+  // Passes api::FlowControl::OnHeld to the client of a write, which is alone in its group.
   void OnHeld(GroupId id);
 
   // Fails the waiters whose deadline has come, each with what `why` says of its group; a group

@@ -17,7 +17,7 @@ constexpr WaitPath WaitPathOf(bool writes, ReadMode mode) {
 // DelaySource tells a Meter where a slow request's time has gone. Thread: the loop's.
 class DelaySource {
  public:
-  // The request reached the node at `from`. `group` is from Replier::OnGrouped, or else 0.
+  // The request reached the node at `from`. `group` is from FlowControl::OnGrouped, or else 0.
   virtual load::Delays Explain(WaitPath path, std::uint64_t group, Time from, Time now) const = 0;
   virtual std::string_view NodeName(NodeId node) const = 0;  // empty if it is unknown
 

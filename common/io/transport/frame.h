@@ -41,7 +41,7 @@ enum class FrameType : std::uint8_t {
   kReply = 65,    // response bytes, see the flags; the last one ends in a ReplyTail
   kCredit = 66,   // grants bytes on a stream: u32
   kCancel = 67,
-  kHeld = 70,  // the write waits for a read lease (api::Replier::OnHeld)
+  kHeld = 70,  // the write waits for a read lease (api::FlowControl::OnHeld)
   kWatchCreate = 80,
   kWatchCreated = 81,
   kWatchEvents = 82,
