@@ -11,7 +11,8 @@ include(CoppiceTargets)
 
 if(COPPICE_BUILD_PROGRAMS)
   set(parts
-    common/base common/raft common/io common/tls common/wal common/auth common/mvcc common/backup common/replica common/state
+    common/base common/raft common/io common/tls common/wal common/mvcc_types common/auth common/mvcc
+    common/backup common/replica common/state
     common/rpc common/trace common/load proto common/api common/process common/links common/ui common/node common/archive
     client voter learner proxy test loadgen/generator loadgen/dilation loadgen/floor fuzz bench)
 else()

@@ -13,7 +13,7 @@
 #include "common/api/urls.h"
 #include "common/base/check.h"
 #include "common/io/transport/envelope.h"
-#include "common/mvcc/types/key_range.h"
+#include "common/mvcc_types/key_range.h"
 #include "common/process/flags/limits_parser.h"
 #include "common/rpc/framing.h"
 #include "common/rpc/proxy_header.h"

@@ -7,7 +7,7 @@
 #include <vector>
 
 #include "common/api/urls.h"
-#include "common/mvcc/types/event_memory.h"
+#include "common/mvcc_types/event_memory.h"
 #include "common/process/flags/flags.h"
 #include "common/process/srv_peers.h"
 #include "proxy/pool/connection_plan.h"

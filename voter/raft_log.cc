@@ -8,7 +8,7 @@
 #include "common/base/mutant.h"
 #include "common/mvcc/quota.h"
 #include "common/mvcc/stamps/stamp_reader.h"
-#include "common/mvcc/types/ops.h"
+#include "common/mvcc_types/ops.h"
 #include "common/raft/quorum.h"
 #include "common/replica/registry/registry.h"
 #include "common/state/machine.h"

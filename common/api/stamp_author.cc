@@ -4,7 +4,7 @@
 
 #include "common/base/coding.h"
 #include "common/base/printable.h"
-#include "common/mvcc/types/stamp_entry.h"
+#include "common/mvcc_types/stamp_entry.h"
 #include "coppice.pb.h"
 
 namespace coppice::api {

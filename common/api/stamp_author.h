@@ -9,7 +9,7 @@ namespace coppice {
 class Stamp;
 }
 
-// A write's author, as it is logged (common/mvcc/types/stamp_entry.h) and as it is shown. Pure.
+// A write's author, as it is logged (common/mvcc_types/stamp_entry.h) and as it is shown. Pure.
 namespace coppice::api {
 
 std::string StampSourceOf(const io::Origin& client);

@@ -10,7 +10,7 @@
 #include "common/base/checked_bytes.h"
 #include "common/base/coding.h"
 #include "common/base/crc32c.h"
-#include "common/mvcc/types/stamp_entry.h"
+#include "common/mvcc_types/stamp_entry.h"
 
 namespace coppice::archive {
 namespace {

@@ -6,7 +6,7 @@
 
 #include "absl/container/inlined_vector.h"
 #include "common/auth/rules.h"
-#include "common/mvcc/types/ops.h"
+#include "common/mvcc_types/ops.h"
 
 namespace coppice::auth {
 

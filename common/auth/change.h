@@ -7,7 +7,7 @@
 
 #include "common/auth/rules.h"
 #include "common/base/ids.h"
-#include "common/mvcc/types/ops.h"
+#include "common/mvcc_types/ops.h"
 
 // Changes to the rules, as they travel in an mvcc::AuthOp. Pure. Thread: any.
 namespace coppice::auth {

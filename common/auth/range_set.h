@@ -3,7 +3,7 @@
 #include <string_view>
 #include <vector>
 
-#include "common/mvcc/types/key_range.h"
+#include "common/mvcc_types/key_range.h"
 
 namespace coppice::auth {
 

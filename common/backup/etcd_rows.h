@@ -4,7 +4,7 @@
 #include <string_view>
 
 #include "common/mvcc/record.h"
-#include "common/mvcc/types/ops.h"
+#include "common/mvcc_types/ops.h"
 
 namespace coppice::backup {
 

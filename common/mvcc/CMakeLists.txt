@@ -1,9 +1,3 @@
-coppice_library(mvcc_types
-  SOURCES types/key_range.cc types/ops.cc attach_codec.cc command_codec.cc types/waiting_watchers.cc
-          types/event_memory.cc types/stamp_entry.cc stamps/clock_doubts.cc
-          stamps/stamp_row.cc
-  DEPS base)
-
 coppice_library(mvcc
   SOURCES
     apply.cc
@@ -51,7 +45,9 @@ coppice_library(mvcc
     load/row_ranges.cc
     load/slot_sort.cc
     load/tree_builder.cc
+    stamps/clock_doubts.cc
     stamps/stamp_reader.cc
+    stamps/stamp_row.cc
     stamps/stamp_writer.cc
   DEPS auth mvcc_types base absl::hash)
 
@@ -106,10 +102,6 @@ coppice_library(mvcc_model
 coppice_library(mvcc_testing
   SOURCES testing/generator.cc testing/harness.cc testing/life.cc
   DEPS mvcc_model mvcc_rocksdb)
-
-coppice_test(mvcc_types_test
-  SOURCES types/waiting_watchers_test.cc
-  DEPS mvcc_types)
 
 coppice_test(mvcc_test
   SOURCES

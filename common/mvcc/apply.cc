@@ -11,10 +11,10 @@
 #include "common/auth/change.h"
 #include "common/auth/rows.h"
 #include "common/base/mutant.h"
-#include "common/mvcc/attach_codec.h"
 #include "common/mvcc/cost.h"
 #include "common/mvcc/meta.h"
 #include "common/mvcc/trial.h"
+#include "common/mvcc_types/attach_codec.h"
 
 namespace coppice::mvcc {
 namespace {

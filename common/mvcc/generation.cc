@@ -4,7 +4,6 @@
 #include <utility>
 
 #include "common/auth/rows.h"
-#include "common/mvcc/attach_codec.h"
 #include "common/mvcc/large_batch.h"
 #include "common/mvcc/leases.h"
 #include "common/mvcc/load/row_loader.h"
@@ -12,6 +11,7 @@
 #include "common/mvcc/quota.h"
 #include "common/mvcc/rows.h"
 #include "common/mvcc/write_behind_engine.h"
+#include "common/mvcc_types/attach_codec.h"
 
 namespace coppice::mvcc {
 namespace {

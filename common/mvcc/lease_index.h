@@ -9,7 +9,7 @@
 
 #include "common/auth/access.h"
 #include "common/mvcc/index/btree.h"
-#include "common/mvcc/types/ops.h"
+#include "common/mvcc_types/ops.h"
 
 namespace coppice::mvcc {
 

@@ -8,7 +8,7 @@
 
 #include "common/auth/access.h"
 #include "common/mvcc/store.h"
-#include "common/mvcc/types/ops.h"
+#include "common/mvcc_types/ops.h"
 
 // The leases of a view. Thread: any that may read the view (store.h).
 namespace coppice::mvcc {

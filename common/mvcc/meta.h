@@ -5,7 +5,7 @@
 #include <string_view>
 
 #include "common/base/ids.h"
-#include "common/mvcc/types/ops.h"
+#include "common/mvcc_types/ops.h"
 
 namespace coppice::mvcc {
 

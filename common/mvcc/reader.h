@@ -6,7 +6,7 @@
 #include "common/mvcc/effort.h"
 #include "common/mvcc/index/btree.h"
 #include "common/mvcc/rows.h"
-#include "common/mvcc/types/ops.h"
+#include "common/mvcc_types/ops.h"
 
 namespace coppice::mvcc {
 

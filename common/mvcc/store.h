@@ -18,8 +18,8 @@
 #include "common/mvcc/memory_use.h"
 #include "common/mvcc/record.h"
 #include "common/mvcc/snapshots.h"
-#include "common/mvcc/types/ops.h"
 #include "common/mvcc/upkeep.h"
+#include "common/mvcc_types/ops.h"
 
 namespace coppice::auth {
 struct Rules;

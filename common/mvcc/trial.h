@@ -1,7 +1,7 @@
 #pragma once
 
 #include "common/mvcc/reader.h"
-#include "common/mvcc/types/ops.h"
+#include "common/mvcc_types/ops.h"
 
 namespace coppice::mvcc {
 

@@ -12,7 +12,7 @@
 #include <vector>
 
 #include "common/mvcc/store.h"
-#include "common/mvcc/types/key_range.h"
+#include "common/mvcc_types/key_range.h"
 
 namespace coppice::node {
 

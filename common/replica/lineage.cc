@@ -5,7 +5,7 @@
 #include <utility>
 
 #include "common/base/coding.h"
-#include "common/mvcc/types/stamp_entry.h"
+#include "common/mvcc_types/stamp_entry.h"
 
 namespace coppice::replica {
 namespace {

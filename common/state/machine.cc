@@ -12,7 +12,7 @@
 #include "common/mvcc/generation.h"
 #include "common/mvcc/leases.h"
 #include "common/mvcc/meta.h"
-#include "common/mvcc/types/stamp_entry.h"
+#include "common/mvcc_types/stamp_entry.h"
 
 namespace coppice::state {
 namespace {

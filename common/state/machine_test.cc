@@ -8,7 +8,7 @@
 #include "common/auth/testing/test_rules.h"
 #include "common/mvcc/memory_engine.h"
 #include "common/mvcc/meta.h"
-#include "common/mvcc/types/stamp_entry.h"
+#include "common/mvcc_types/stamp_entry.h"
 #include "common/raft/types.h"
 #include "common/replica/testing/leased_prefixes.h"
 

@@ -4,7 +4,7 @@
 #include <utility>
 
 #include "common/base/mutant.h"
-#include "common/mvcc/types/stamp_entry.h"
+#include "common/mvcc_types/stamp_entry.h"
 
 namespace coppice::learner {
 

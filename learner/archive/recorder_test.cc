@@ -2,7 +2,7 @@
 
 #include <gtest/gtest.h>
 
-#include "common/mvcc/types/stamp_entry.h"
+#include "common/mvcc_types/stamp_entry.h"
 
 namespace coppice::learner {
 namespace {

@@ -6,7 +6,7 @@
 #include <optional>
 #include <span>
 
-#include "common/mvcc/types/key_range.h"
+#include "common/mvcc_types/key_range.h"
 #include "proxy/routing/backend_table.h"
 
 namespace coppice::proxy {

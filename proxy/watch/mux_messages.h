@@ -4,7 +4,7 @@
 #include <memory>
 #include <string>
 
-#include "common/mvcc/types/watch_source.h"
+#include "common/mvcc_types/watch_source.h"
 
 // What a MuxClient and its MuxServer send each other, in order and without loss. The client numbers
 // sinks and watchers from 1 and reuses no number. Messages for those that are gone are ignored.

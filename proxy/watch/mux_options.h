@@ -4,7 +4,7 @@
 #include <cstdint>
 
 #include "common/io/transport/frame.h"
-#include "common/mvcc/types/watch_source.h"
+#include "common/mvcc_types/watch_source.h"
 
 namespace coppice::proxy {
 

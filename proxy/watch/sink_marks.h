@@ -6,7 +6,7 @@
 
 #include "absl/container/inlined_vector.h"
 #include "common/base/ids.h"
-#include "common/mvcc/types/watch_source.h"
+#include "common/mvcc_types/watch_source.h"
 
 namespace coppice::proxy {
 

@@ -5,7 +5,7 @@
 #include <string>
 #include <utility>
 
-#include "common/mvcc/types/ops.h"
+#include "common/mvcc_types/ops.h"
 #include "loadgen/generator/key_space.h"
 #include "test/check/check_script.h"
 

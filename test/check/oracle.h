@@ -10,7 +10,7 @@
 #include "common/base/entry.h"
 #include "common/base/status.h"
 #include "common/mvcc/testing/model.h"
-#include "common/mvcc/types/ops.h"
+#include "common/mvcc_types/ops.h"
 #include "test/check/rights.h"
 
 namespace coppice::loadgen {

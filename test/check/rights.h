@@ -8,7 +8,7 @@
 
 #include "common/auth/change.h"
 #include "common/base/ids.h"
-#include "common/mvcc/types/ops.h"
+#include "common/mvcc_types/ops.h"
 
 // A reference model of users, roles and rights. It shares only the log's types with common/auth.
 namespace coppice::loadgen {

@@ -113,8 +113,6 @@ def part_of(path):
         stem = os.path.splitext(pieces[-1])[0]
         if "rocks" in stem or "rocks" in pieces[2]:
             return "mvcc_rocksdb"
-        # types/ has requests and events: all that common/api and the proxy may see.
-        return "mvcc_types" if pieces[2] == "types" else "mvcc"
     return pieces[1]
 
 
@@ -130,8 +128,6 @@ def check_arrows(tree):
             tiers = {"voter", "learner", "proxy"}
             if tree.is_test(path) and other not in tiers | ANY:
                 continue  # a test may drive its part through any common one
-            if part in ("mvcc", "mvcc_types") and other in ("mvcc", "mvcc_types"):
-                continue  # one folder; who links what is for CMake
             yield path, line, f"{part} must not include {other} ({header})", "arrows"
 
 
@@ -177,9 +173,7 @@ def check_pure(tree):
 
 def _part_of_target(folder, target):
     part = part_of(folder + "/CMakeLists.txt")
-    if part == "mvcc":
-        return target if target in ("mvcc_types", "mvcc_rocksdb") else "mvcc"
-    return part
+    return target if (part, target) == ("mvcc", "mvcc_rocksdb") else part
 
 
 def check_links(tree):

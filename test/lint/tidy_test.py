@@ -1,6 +1,7 @@
 #!/usr/bin/env python3
 """Plants one violation of each kind in a small tree and sees deploy/tidy.py find it, and only it."""
 
+import graphlib
 import os
 import shutil
 import tempfile
@@ -19,16 +20,16 @@ CLEAN = {
         "coppice_library(raft SOURCES core.cc DEPS base)\n"
         "coppice_test(raft_test SOURCES core_test.cc DEPS raft)\n",
     "common/base/CMakeLists.txt": "coppice_library(base SOURCES a.cc DEPS fmt::fmt)\n",
+    "common/mvcc_types/CMakeLists.txt": "coppice_library(mvcc_types SOURCES ops.cc DEPS base)\n",
     "common/mvcc/CMakeLists.txt":
-        "coppice_library(mvcc_types SOURCES ops.cc DEPS base)\n"
         "coppice_library(mvcc SOURCES store.cc DEPS mvcc_types)\n"
         "coppice_library(mvcc_rocksdb SOURCES rocks.cc DEPS mvcc RocksDB::rocksdb)\n",
-    "common/mvcc/types/ops.h": '#pragma once\n#include "common/base/ids.h"\n',
-    "common/mvcc/store.h": '#pragma once\n#include "common/mvcc/types/ops.h"\n',
+    "common/mvcc_types/ops.h": '#pragma once\n#include "common/base/ids.h"\n',
+    "common/mvcc/store.h": '#pragma once\n#include "common/mvcc_types/ops.h"\n',
     "common/mvcc/rocksdb_engine.cc": "#include <rocksdb/db.h>\n",
     "common/io/loop.h": "#pragma once\n#include <mutex>\n",
     "client/client.cc": "#include <grpcpp/grpcpp.h>\n",
-    "proxy/routing/router.h": '#pragma once\n#include "common/mvcc/types/ops.h"\n',
+    "proxy/routing/router.h": '#pragma once\n#include "common/mvcc_types/ops.h"\n',
     "voter/main.cc": '#include "common/io/loop.h"\n#include "common/raft/core.h"\n',
     "deploy/run.sh": "#!/bin/sh\necho build/bin/x\n",
 }
@@ -61,10 +62,21 @@ class TidyTest(unittest.TestCase):
         self.assert_finds("arrows", "common/raft/types.cc", "raft must not include mvcc")
 
     def test_api_seeing_the_store(self):
-        self.plant("common/api/kv.cc", '#include "common/mvcc/types/ops.h"\n')
+        self.plant("common/api/kv.cc", '#include "common/mvcc_types/ops.h"\n')
         self.assertEqual(tidy.run(self.root), [])
         self.plant("common/api/kv.cc", '#include "common/mvcc/store.h"\n')
         self.assert_finds("arrows", "common/api/kv.cc", "api must not include mvcc")
+
+    def test_auth_seeing_the_store(self):
+        self.plant("common/auth/access.cc", '#include "common/mvcc/store.h"\n')
+        self.assert_finds("arrows", "common/auth/access.cc", "auth must not include mvcc")
+
+    def test_the_stores_types_seeing_the_store(self):
+        self.plant("common/mvcc_types/ops.cc", '#include "common/mvcc/store.h"\n')
+        self.assert_finds("arrows", "common/mvcc_types/ops.cc", "mvcc_types must not include mvcc")
+
+    def test_the_allowed_includes_have_no_cycle(self):
+        graphlib.TopologicalSorter(tidy.ARROWS).prepare()
 
     def test_one_tier_including_another(self):
         self.plant("learner/main.cc", '#include "voter/driver.h"\n')

@@ -11,7 +11,7 @@
 #include <vector>
 
 #include "common/base/status.h"
-#include "common/mvcc/types/ops.h"
+#include "common/mvcc_types/ops.h"
 #include "test/check/surviving_log.h"
 
 namespace coppice {

@@ -6,7 +6,7 @@
 #include "common/api/metadata.h"
 #include "common/base/check.h"
 #include "common/base/coding.h"
-#include "common/mvcc/types/event_memory.h"
+#include "common/mvcc_types/event_memory.h"
 #include "test/sim/policy_coverage.h"
 #include "test/sim/streams.h"
 

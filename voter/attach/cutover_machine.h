@@ -5,7 +5,7 @@
 #include <string>
 #include <vector>
 
-#include "common/mvcc/types/ops.h"
+#include "common/mvcc_types/ops.h"
 #include "voter/attach/barrier.h"
 
 namespace coppice::attach {

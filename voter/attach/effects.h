@@ -12,7 +12,7 @@
 #include "common/base/ids.h"
 #include "common/base/time.h"
 #include "common/base/version.h"
-#include "common/mvcc/types/attachment.h"
+#include "common/mvcc_types/attachment.h"
 #include "common/node/etcd_question.h"
 #include "voter/attach/clearance.h"
 #include "voter/attach/link.h"

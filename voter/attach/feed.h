@@ -6,7 +6,7 @@
 #include <string_view>
 
 #include "common/base/coding.h"
-#include "common/mvcc/types/ops.h"
+#include "common/mvcc_types/ops.h"
 #include "voter/attach/calls.h"
 
 namespace coppice::attach {

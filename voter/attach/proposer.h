@@ -3,7 +3,7 @@
 #include <string>
 #include <utility>
 
-#include "common/mvcc/types/ops.h"
+#include "common/mvcc_types/ops.h"
 #include "voter/attach/effects.h"
 
 namespace coppice::attach {

@@ -3,7 +3,7 @@
 #include <algorithm>
 #include <utility>
 
-#include "common/mvcc/types/stamp_entry.h"
+#include "common/mvcc_types/stamp_entry.h"
 #include "common/state/machine.h"
 
 namespace coppice::voter {

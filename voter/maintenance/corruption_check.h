@@ -3,7 +3,7 @@
 #include <vector>
 
 #include "common/io/turns.h"
-#include "common/mvcc/types/ops.h"
+#include "common/mvcc_types/ops.h"
 #include "voter/maintenance/hash_comparison.h"
 
 namespace coppice::voter {

@@ -7,7 +7,7 @@
 #include "common/base/backoff.h"
 #include "common/base/ids.h"
 #include "common/base/time.h"
-#include "common/mvcc/types/ops.h"
+#include "common/mvcc_types/ops.h"
 #include "common/raft/health.h"
 #include "common/raft/types.h"
 

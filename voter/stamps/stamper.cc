@@ -3,7 +3,7 @@
 #include <utility>
 
 #include "common/mvcc/stamps/clock_doubts.h"
-#include "common/mvcc/types/stamp_entry.h"
+#include "common/mvcc_types/stamp_entry.h"
 
 namespace coppice::voter {
 namespace {

@@ -4,7 +4,7 @@
 
 #include <vector>
 
-#include "common/mvcc/types/stamp_entry.h"
+#include "common/mvcc_types/stamp_entry.h"
 #include "common/replica/registry/registry.h"
 
 namespace coppice::voter {

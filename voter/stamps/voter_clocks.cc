@@ -5,7 +5,7 @@
 
 #include "absl/container/inlined_vector.h"
 #include "common/base/coding.h"
-#include "common/mvcc/types/stamp_entry.h"
+#include "common/mvcc_types/stamp_entry.h"
 
 namespace coppice::voter {
 namespace {

@@ -11,7 +11,7 @@
 #include "absl/time/time.h"
 #include "client/ctl/text.h"
 #include "common/base/duration.h"
-#include "common/mvcc/types/stamp_entry.h"
+#include "common/mvcc_types/stamp_entry.h"
 
 namespace coppice::ctl {
 namespace {

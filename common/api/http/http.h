@@ -6,7 +6,7 @@
 #include <string_view>
 
 #include "common/base/metrics.h"
-#include "common/mvcc/types/ops.h"
+#include "common/mvcc_types/ops.h"
 #include "common/rpc/server.h"
 
 namespace coppice::api {

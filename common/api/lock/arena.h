@@ -10,7 +10,7 @@
 #include "common/api/node.h"
 #include "common/io/loop.h"
 #include "common/io/turns.h"
-#include "common/mvcc/types/watch_source.h"
+#include "common/mvcc_types/watch_source.h"
 #include "common/rpc/server.h"
 
 namespace coppice::api {

@@ -5,7 +5,7 @@
 #include <string_view>
 
 #include "common/auth/access.h"
-#include "common/mvcc/types/ops.h"
+#include "common/mvcc_types/ops.h"
 
 // How a TenantGate asks a voter or learner about the leases of a namespace (ADR 0062). Pure.
 namespace coppice::api {

@@ -6,7 +6,7 @@
 #include <string_view>
 
 #include "common/api/namespace/key_layout.h"
-#include "common/mvcc/types/key_range.h"
+#include "common/mvcc_types/key_range.h"
 
 // These functions move the keys of whole messages into a namespace and out of it, without parsing
 // the other fields. `prefix` is the namespace, and is not empty. Pure. Thread: any.

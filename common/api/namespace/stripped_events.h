@@ -7,7 +7,7 @@
 
 #include "absl/container/flat_hash_map.h"
 #include "common/base/shared_bytes.h"
-#include "common/mvcc/types/watch_source.h"
+#include "common/mvcc_types/watch_source.h"
 
 namespace coppice::api {
 

@@ -10,7 +10,7 @@
 #include <vector>
 
 #include "common/base/coding.h"
-#include "common/mvcc/types/watch_source.h"
+#include "common/mvcc_types/watch_source.h"
 
 // For tests of watch streams: a source that the test plays, and requests as clients send them.
 namespace coppice::api {

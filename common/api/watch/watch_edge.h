@@ -24,8 +24,8 @@
 #include "common/base/time.h"
 #include "common/io/loop.h"
 #include "common/load/rate_limits.h"
-#include "common/mvcc/types/key_range.h"
-#include "common/mvcc/types/watch_source.h"
+#include "common/mvcc_types/key_range.h"
+#include "common/mvcc_types/watch_source.h"
 #include "common/rpc/server.h"
 
 namespace coppice::api {

@@ -8,7 +8,7 @@
 #include "absl/container/btree_set.h"
 #include "common/api/watch/watch_writer.h"
 #include "common/base/status.h"
-#include "common/mvcc/types/ops.h"
+#include "common/mvcc_types/ops.h"
 
 namespace coppice::api {
 

@@ -4,8 +4,8 @@
 #include <string_view>
 
 #include "common/base/ids.h"
-#include "common/mvcc/types/key_range.h"
-#include "common/mvcc/types/watch_source.h"
+#include "common/mvcc_types/key_range.h"
+#include "common/mvcc_types/watch_source.h"
 
 namespace coppice::api {
 

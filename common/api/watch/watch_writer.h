@@ -9,7 +9,7 @@
 
 #include "common/api/watch/watch_header.h"
 #include "common/base/shared_bytes.h"
-#include "common/mvcc/types/watch_source.h"
+#include "common/mvcc_types/watch_source.h"
 
 namespace coppice::api {
 

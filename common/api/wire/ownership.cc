@@ -4,7 +4,7 @@
 #include <cstdint>
 
 #include "common/api/wire/wire_scan.h"
-#include "common/mvcc/types/ops.h"
+#include "common/mvcc_types/ops.h"
 
 namespace coppice::api {
 namespace {

@@ -5,7 +5,7 @@
 #include "common/api/limits.h"
 #include "common/base/ids.h"
 #include "common/base/status.h"
-#include "common/mvcc/types/ops.h"
+#include "common/mvcc_types/ops.h"
 
 namespace coppice::api {
 

@@ -5,7 +5,7 @@
 #include <vector>
 
 #include "common/base/coding.h"
-#include "common/mvcc/types/key_range.h"
+#include "common/mvcc_types/key_range.h"
 #include "etcd/rpc.pb.h"
 
 namespace coppice::api {

@@ -8,7 +8,7 @@
 #include "common/archive/targets/directory.h"
 #include "common/base/coding.h"
 #include "common/io/testing/memory_disk.h"
-#include "common/mvcc/types/stamp_entry.h"
+#include "common/mvcc_types/stamp_entry.h"
 #include "common/node/testing/memory_files.h"
 
 namespace coppice::archive {

@@ -8,7 +8,7 @@
 
 #include "common/mvcc/footprint.h"
 #include "common/mvcc/index/btree_node.h"
-#include "common/mvcc/types/key_range.h"
+#include "common/mvcc_types/key_range.h"
 
 namespace coppice::mvcc {
 

@@ -5,7 +5,7 @@
 #include <string_view>
 #include <vector>
 
-#include "common/mvcc/types/stamp_entry.h"
+#include "common/mvcc_types/stamp_entry.h"
 
 namespace coppice::mvcc {
 

@@ -6,7 +6,7 @@
 #include <vector>
 
 #include "common/base/ids.h"
-#include "common/mvcc/types/stamp_entry.h"
+#include "common/mvcc_types/stamp_entry.h"
 
 // The stamps' rows in KvEngine::Family::kMeta (docs/internals/formats.md). Pure.
 namespace coppice::mvcc {

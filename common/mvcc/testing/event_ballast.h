@@ -2,7 +2,7 @@
 
 #include <memory>
 
-#include "common/mvcc/types/watch_source.h"
+#include "common/mvcc_types/watch_source.h"
 
 namespace coppice::mvcc {
 

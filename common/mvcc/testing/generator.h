@@ -3,7 +3,7 @@
 #include <string>
 
 #include "common/base/rng.h"
-#include "common/mvcc/types/ops.h"
+#include "common/mvcc_types/ops.h"
 
 namespace coppice::mvcc::testing {
 

@@ -6,7 +6,7 @@
 #include <vector>
 
 #include "common/mvcc/testing/kv.h"
-#include "common/mvcc/types/ops.h"
+#include "common/mvcc_types/ops.h"
 
 namespace coppice::mvcc::testing {
 

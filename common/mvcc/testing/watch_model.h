@@ -14,7 +14,7 @@
 #include "common/base/check.h"
 #include "common/base/coding.h"
 #include "common/mvcc/store.h"
-#include "common/mvcc/types/watch_source.h"
+#include "common/mvcc_types/watch_source.h"
 
 // For tests of the watch path: a history, what a watcher must get of it, and how to read what it
 // got. Links mvcc for Record.

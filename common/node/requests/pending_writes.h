@@ -12,7 +12,7 @@
 #include "common/base/due_queue.h"
 #include "common/base/prefetch.h"
 #include "common/base/time.h"
-#include "common/mvcc/types/ops.h"
+#include "common/mvcc_types/ops.h"
 
 namespace coppice::node {
 

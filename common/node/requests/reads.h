@@ -18,7 +18,7 @@
 #include "common/base/time.h"
 #include "common/io/loop.h"
 #include "common/mvcc/store.h"
-#include "common/mvcc/types/ops.h"
+#include "common/mvcc_types/ops.h"
 #include "common/node/ports.h"
 #include "common/node/requests/range_parts.h"
 #include "common/node/requests/side_work.h"

@@ -6,7 +6,7 @@
 
 #include "common/base/memory_plan.h"
 #include "common/base/time.h"
-#include "common/mvcc/types/event_memory.h"
+#include "common/mvcc_types/event_memory.h"
 #include "common/node/requests/read_grant.h"
 
 namespace coppice::node {

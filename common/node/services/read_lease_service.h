@@ -3,7 +3,7 @@
 #include <memory>
 
 #include "common/api/node.h"
-#include "common/mvcc/types/ops.h"
+#include "common/mvcc_types/ops.h"
 #include "common/node/requests/state_access.h"
 #include "common/node/services/method_table.h"
 

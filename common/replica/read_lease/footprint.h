@@ -3,7 +3,7 @@
 #include <string_view>
 
 #include "common/mvcc/store.h"
-#include "common/mvcc/types/ops.h"
+#include "common/mvcc_types/ops.h"
 #include "common/replica/read_lease/prefixes.h"
 
 // Which leased prefixes a read needs, and which a write may touch. Pure.

@@ -10,8 +10,8 @@
 
 #include "common/base/status.h"
 #include "common/base/time.h"
-#include "common/mvcc/types/key_range.h"
-#include "common/mvcc/types/ops.h"
+#include "common/mvcc_types/key_range.h"
+#include "common/mvcc_types/ops.h"
 
 namespace coppice::replica {
 

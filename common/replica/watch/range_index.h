@@ -6,7 +6,7 @@
 #include <string_view>
 #include <utility>
 
-#include "common/mvcc/types/key_range.h"
+#include "common/mvcc_types/key_range.h"
 
 namespace coppice::replica {
 

@@ -8,7 +8,7 @@
 #include <vector>
 
 #include "common/mvcc/store.h"
-#include "common/mvcc/types/watch_source.h"
+#include "common/mvcc_types/watch_source.h"
 
 namespace coppice::replica {
 

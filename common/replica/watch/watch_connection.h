@@ -10,7 +10,7 @@
 #include "common/base/ids.h"
 #include "common/base/time.h"
 #include "common/io/transport/frame.h"
-#include "common/mvcc/types/watch_source.h"
+#include "common/mvcc_types/watch_source.h"
 #include "common/replica/watch/watch_hub.h"
 #include "common/replica/watch/watch_wire.h"
 

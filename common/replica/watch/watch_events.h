@@ -3,8 +3,8 @@
 #include <cstddef>
 #include <string_view>
 
-#include "common/mvcc/types/key_range.h"
-#include "common/mvcc/types/watch_source.h"
+#include "common/mvcc_types/key_range.h"
+#include "common/mvcc_types/watch_source.h"
 
 namespace coppice::replica {
 

@@ -8,7 +8,7 @@
 #include "common/base/ids.h"
 #include "common/base/time.h"
 #include "common/mvcc/store.h"
-#include "common/mvcc/types/watch_source.h"
+#include "common/mvcc_types/watch_source.h"
 #include "common/replica/watch/history_planner.h"
 #include "common/replica/watch/watch_index.h"
 #include "common/replica/watch/watcher_set.h"

@@ -9,8 +9,8 @@
 #include <utility>
 #include <vector>
 
-#include "common/mvcc/types/key_range.h"
-#include "common/mvcc/types/watch_source.h"
+#include "common/mvcc_types/key_range.h"
+#include "common/mvcc_types/watch_source.h"
 #include "common/replica/watch/range_index.h"
 #include "common/replica/watch/shared_events.h"
 #include "common/replica/watch/watcher_set.h"

@@ -8,8 +8,8 @@
 
 #include "common/base/ids.h"
 #include "common/io/transport/frame.h"
-#include "common/mvcc/types/key_range.h"
-#include "common/mvcc/types/watch_source.h"
+#include "common/mvcc_types/key_range.h"
+#include "common/mvcc_types/watch_source.h"
 
 // Payloads of the watch frames between a proxy and its backends (common/io/transport/frame.h;
 // docs/internals/formats.md). Little-endian. Decoders return false for bytes that no encoder makes;

@@ -8,8 +8,8 @@
 #include <vector>
 
 #include "common/base/check.h"
-#include "common/mvcc/types/waiting_watchers.h"
-#include "common/mvcc/types/watch_source.h"
+#include "common/mvcc_types/waiting_watchers.h"
+#include "common/mvcc_types/watch_source.h"
 
 namespace coppice::replica {
 

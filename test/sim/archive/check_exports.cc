@@ -8,7 +8,7 @@
 #include <vector>
 
 #include "common/mvcc/memory_engine.h"
-#include "common/mvcc/types/stamp_entry.h"
+#include "common/mvcc_types/stamp_entry.h"
 #include "test/sim/clock.h"
 
 namespace coppice::sim {

@@ -11,7 +11,7 @@
 #include "common/api/node.h"
 #include "common/mvcc/store.h"
 #include "common/mvcc/testing/model.h"
-#include "common/mvcc/types/attachment.h"
+#include "common/mvcc_types/attachment.h"
 #include "test/sim/ports.h"
 #include "test/sim/process.h"
 

@@ -3,7 +3,7 @@
 #include <string>
 
 #include "common/mvcc/testing/model.h"
-#include "common/mvcc/types/ops.h"
+#include "common/mvcc_types/ops.h"
 #include "etcd/rpc.pb.h"
 #include "test/sim/clients/record.h"
 

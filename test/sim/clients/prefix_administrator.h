@@ -4,7 +4,7 @@
 #include <set>
 #include <string>
 
-#include "common/mvcc/types/ops.h"
+#include "common/mvcc_types/ops.h"
 #include "test/sim/clients/root_calls.h"
 #include "test/sim/clients/shared.h"
 #include "test/sim/ports.h"

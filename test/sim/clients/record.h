@@ -12,8 +12,8 @@
 #include "common/base/status.h"
 #include "common/base/time.h"
 #include "common/mvcc/testing/kv.h"
-#include "common/mvcc/types/key_range.h"
-#include "common/mvcc/types/ops.h"
+#include "common/mvcc_types/key_range.h"
+#include "common/mvcc_types/ops.h"
 #include "test/sim/ports.h"
 
 // What simulated clients did and saw, for the checkers. All times are true time.

@@ -8,8 +8,8 @@
 #include <vector>
 
 #include "common/base/ids.h"
-#include "common/mvcc/types/attachment.h"
-#include "common/mvcc/types/key_range.h"
+#include "common/mvcc_types/attachment.h"
+#include "common/mvcc_types/key_range.h"
 
 namespace coppice::mvcc {
 

@@ -1,4 +1,4 @@
-#include "common/mvcc/attach_codec.h"
+#include "common/mvcc_types/attach_codec.h"
 
 #include <cstdint>
 #include <vector>

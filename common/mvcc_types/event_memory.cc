@@ -1,4 +1,4 @@
-#include "common/mvcc/types/event_memory.h"
+#include "common/mvcc_types/event_memory.h"
 
 #include <algorithm>
 #include <array>
@@ -11,7 +11,7 @@
 
 #include "common/base/crc32c.h"
 #include "common/base/metrics.h"
-#include "common/mvcc/types/watch_source.h"
+#include "common/mvcc_types/watch_source.h"
 
 namespace coppice::mvcc {
 

@@ -8,8 +8,8 @@
 
 #include "common/base/ids.h"
 #include "common/base/time.h"
-#include "common/mvcc/types/event_memory.h"
-#include "common/mvcc/types/key_range.h"
+#include "common/mvcc_types/event_memory.h"
+#include "common/mvcc_types/key_range.h"
 
 // What stands between a client's watch stream and the place its events come from: the hub of a
 // voter or learner (common/replica/watch/watch_hub.h), or a proxy's mux (proxy/watch/watch_mux.h).

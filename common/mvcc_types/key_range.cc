@@ -1,4 +1,4 @@
-#include "common/mvcc/types/key_range.h"
+#include "common/mvcc_types/key_range.h"
 
 namespace coppice::mvcc {
 

@@ -4,7 +4,7 @@
 #include <vector>
 
 #include "common/base/time.h"
-#include "common/mvcc/types/watch_source.h"
+#include "common/mvcc_types/watch_source.h"
 
 namespace coppice::mvcc {
 

@@ -1,4 +1,4 @@
-#include "common/mvcc/types/ops.h"
+#include "common/mvcc_types/ops.h"
 
 namespace coppice::mvcc {
 namespace {

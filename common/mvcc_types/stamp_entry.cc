@@ -1,4 +1,4 @@
-#include "common/mvcc/types/stamp_entry.h"
+#include "common/mvcc_types/stamp_entry.h"
 
 #include "common/base/coding.h"
 

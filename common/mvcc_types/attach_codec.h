@@ -3,7 +3,7 @@
 #include <string>
 #include <string_view>
 
-#include "common/mvcc/types/ops.h"
+#include "common/mvcc_types/ops.h"
 
 // The encodings of what an attached cluster logs and stores (docs/internals/formats.md). Decoders
 // return false for anything that this release does not understand completely. Thread: any.

@@ -1,4 +1,4 @@
-#include "common/mvcc/types/waiting_watchers.h"
+#include "common/mvcc_types/waiting_watchers.h"
 
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>

@@ -1,8 +1,8 @@
 #include <utility>
 
 #include "common/base/coding.h"
-#include "common/mvcc/attach_codec.h"
-#include "common/mvcc/types/ops.h"
+#include "common/mvcc_types/attach_codec.h"
+#include "common/mvcc_types/ops.h"
 
 // The payload of a kCommand entry, version 1 (docs/internals/formats.md). Fields stand one after
 // the other without tags: a decoder that does not know a bit or a tag refuses the whole command, so
