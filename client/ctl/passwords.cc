@@ -75,6 +75,7 @@ Outcome ReadPasswordLine(std::string& line) {
   if (Outcome failed = DropBom(line)) return failed;
   line.erase(line.find_last_not_of(kWhitespace) + 1);
   line.erase(0, line.find_first_not_of(kWhitespace));
+  if (line.empty()) fmt::print(stderr, "Warning: the password on standard input is empty\n");
   return {};
 }
 

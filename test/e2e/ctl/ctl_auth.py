@@ -151,6 +151,7 @@ def a_password_on_stdin_is_text(ctl):
     for encoding in ("utf-16", "utf-16-le", "utf-16-be"):
         done = coppicectl.run(ctl.endpoints, "--user=bom", "user", "get", "bom", stdin="bompw\r\n".encode(encoding))
         assert done.returncode == 3 and "is UTF-16" in done.stderr, done
+    ctl.fails("--user=bom user get bom < \ufeff", 2, "the password on standard input is empty")
     ctl.ok(f"{ROOT} user delete bom")
 
 
