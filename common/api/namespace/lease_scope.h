@@ -7,7 +7,7 @@
 
 #include "common/api/node.h"
 #include "common/auth/access.h"
-#include "common/mvcc/types/ops.h"
+#include "common/mvcc_types/ops.h"
 
 // How a tenant's node names its namespace in requests that concern leases (ADR 0062). Pure.
 namespace coppice::api {

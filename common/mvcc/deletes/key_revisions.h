@@ -8,7 +8,7 @@
 #include <vector>
 
 #include "common/base/ids.h"
-#include "common/mvcc/types/key_range.h"
+#include "common/mvcc_types/key_range.h"
 
 namespace coppice::mvcc {
 

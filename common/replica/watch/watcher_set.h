@@ -9,8 +9,8 @@
 
 #include "common/base/check.h"
 #include "common/base/metrics.h"
-#include "common/mvcc/types/waiting_watchers.h"
-#include "common/mvcc/types/watch_source.h"
+#include "common/mvcc_types/waiting_watchers.h"
+#include "common/mvcc_types/watch_source.h"
 
 namespace coppice::replica {
 
