@@ -4,6 +4,7 @@
 
 #include "common/api/advertised_urls.h"
 #include "common/api/http/http.h"
+#include "common/api/watch/watch_metrics.h"
 #include "common/base/log.h"
 #include "common/process/jwt_worker.h"
 #include "common/process/memory_limit_watch.h"
@@ -29,7 +30,7 @@ Watches::Options WatchOptions(const ProxyLoop::Settings& settings, api::Meter& m
   Watches::Options options = settings.watches;
   options.rate_limits = settings.frontend.load.limits;
   options.meter = &meter;
-  options.compacted = replica::CompactedWatches::AddTo(*settings.node.metrics);
+  options.on_compacted = api::CountCompactedWatches(*settings.node.metrics);
   return options;
 }
 

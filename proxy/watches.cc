@@ -64,7 +64,7 @@ Watches::Watches(io::Loop& loop, ProxyNode& node, Options options)
       mux_({.rings_bytes = options_.buffer_bytes,
             .pause_min = options_.loops > 1 ? kLoopRoundTrip : 0,
             .memory = options_.events,
-            .compacted = options_.compacted},
+            .on_compacted = options_.on_compacted},
            *this),
       turns_(loop, *this) {
   if (Watches* const home = options_.home) {

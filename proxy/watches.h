@@ -41,7 +41,7 @@ class Watches final : public api::StreamHandler,
     std::shared_ptr<load::RateLimits> rate_limits{};
     api::Meter* meter = nullptr;
     mvcc::EventMemory events{};
-    replica::CompactedWatches compacted{};
+    replica::OnCompacted on_compacted{};
     int loops = 1;
     Watches* home = nullptr;  // the first loop's; null: this is it
   };

@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "common/api/watch/watch_metrics.h"
 #include "common/node/condition_views.h"
 #include "common/node/core/wait_tracker.h"
 #include "common/node/tracing/node_tracing.h"
@@ -50,7 +51,7 @@ WatchService::Options WatchOptions(int index, const IoSettings& settings, links:
           settings.frontend.load.limits,
           &meter,
           settings.events,
-          replica::CompactedWatches::AddTo(metrics)};
+          api::CountCompactedWatches(metrics)};
 }
 
 // Of the time, what reads must leave. Writes come first at a voter, and all rounds of the cluster

@@ -60,7 +60,7 @@ struct WatchMuxOptions {
   std::size_t inner_work_max = 512U << 10;  // Feed::Distribute, in one Poll
   Micros pause_min = 0;  // that a catch-up waits for full sinks, which may be on other loops
   mvcc::EventMemory memory{};
-  replica::CompactedWatches compacted{};
+  replica::OnCompacted on_compacted{};
 };
 
 }  // namespace coppice::proxy

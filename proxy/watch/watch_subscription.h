@@ -42,7 +42,7 @@ struct MuxShared final : private replica::WatcherSet::Owner {
   Revision compact_revision = 0;  // likewise
   bool more_follows = false;      // WatchSource::MoreFollows
   std::size_t ring_bytes = 0;     // of all subscriptions
-  replica::WatcherSet watchers{*this, options.compacted};
+  replica::WatcherSet watchers{*this, options.on_compacted};
   SinkMarks marks;
   std::deque<Subscription*> touched;  // see Subscription::Touch
   Timers timers;

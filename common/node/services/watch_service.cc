@@ -85,7 +85,7 @@ WatchService::WatchService(io::Loop& loop, Options options, mvcc::Store& store, 
             .memory = options.events,
             .on_range = std::bind_front(&WatchService::OnRange, this),
             .last_change = std::bind_front(&mvcc::Store::LastChange, &store),
-            .compacted = options.compacted},
+            .on_compacted = options.on_compacted},
            store.View(options.index).revision, store.View(options.index).compact_revision),
       edge_(loop, hub_, *this,
             EdgeOptions(

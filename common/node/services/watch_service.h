@@ -40,7 +40,7 @@ class WatchService final : public links::WatchServer,
     std::shared_ptr<load::RateLimits> rate_limits{};
     api::Meter* meter = nullptr;
     mvcc::EventMemory events{};
-    replica::CompactedWatches compacted{};
+    replica::OnCompacted on_compacted{};
   };
 
   WatchService(io::Loop& loop, Options options, mvcc::Store& store, CorePort& core,

@@ -27,7 +27,7 @@ struct WatchHubOptions {
   WatchIndex::OnRange on_range{};
   // mvcc::Store::LastChange. Without it, a watcher that needs a compacted revision is canceled.
   std::function<Revision(const mvcc::KeyRange&, Revision from, Revision through)> last_change{};
-  CompactedWatches compacted{};
+  OnCompacted on_compacted{};
 };
 
 // The watch hub of one loop of a voter or learner: gives the applied revisions to the watchers
@@ -137,7 +137,7 @@ class WatchHub final : public mvcc::WatchSource, private WatcherSet::Owner {
   Revision compact_;
   Revision progress_asked_at_ = -1;  // a sink that still waits asks again at each revision
   WatchIndex index_{options_.on_range};
-  WatcherSet watchers_{*this, options_.compacted};
+  WatcherSet watchers_{*this, options_.on_compacted};
   // Holds those behind whose sinks take events, or did when last looked at.
   HistoryPlanner planner_{index_, watchers_, options_.rows_max, options_.cohort_revisions};
   std::vector<HubWatcher*> prepared_;

@@ -22,14 +22,6 @@ bool Cursor::Replay(const mvcc::EncodedEventsPtr& events) {
   return true;
 }
 
-CompactedWatches CompactedWatches::AddTo(metrics::Registry& registry) {
-  const auto add = [&registry](const char* labels) {
-    return &registry.AddCounter("coppice_compacted_watches_total",
-                                "Watches that needed a compacted revision", labels);
-  };
-  return {add(R"(result="resumed")"), add(R"(result="canceled")")};
-}
-
 void WatcherSet::Open(Cursor& watcher, Revision at, Revision complete) {
   watcher.StartAfter(at);
   if (watcher.next > complete) {
@@ -42,7 +34,7 @@ void WatcherSet::Open(Cursor& watcher, Revision at, Revision complete) {
 }
 
 void WatcherSet::CountResumed() const {
-  if (compacted_.resumed != nullptr) compacted_.resumed->Add();
+  if (on_compacted_) on_compacted_(/*resumed=*/true);
 }
 
 void WatcherSet::Close(Cursor& watcher) {
@@ -51,7 +43,7 @@ void WatcherSet::Close(Cursor& watcher) {
 }
 
 void WatcherSet::Cancel(Cursor& watcher, Revision compact_revision, std::string_view reason) {
-  if (compact_revision != 0 && compacted_.canceled != nullptr) compacted_.canceled->Add();
+  if (compact_revision != 0 && on_compacted_) on_compacted_(/*resumed=*/false);
   watcher.sink->OnCanceled(watcher, compact_revision, reason);
   Close(watcher);
 }

@@ -5,10 +5,10 @@
 #include <cstdint>
 #include <functional>
 #include <string_view>
+#include <utility>
 #include <vector>
 
 #include "common/base/check.h"
-#include "common/base/metrics.h"
 #include "common/mvcc_types/waiting_watchers.h"
 #include "common/mvcc_types/watch_source.h"
 
@@ -62,13 +62,8 @@ void RemoveFromList(std::vector<W*>& list, const W& watcher) {
   list.pop_back();
 }
 
-// CompactedWatches counts what became of the watchers that needed a compacted revision.
-struct CompactedWatches {
-  static CompactedWatches AddTo(metrics::Registry& registry);  // once per loop
-
-  metrics::Counter* resumed = nullptr;  // both null: nothing is counted
-  metrics::Counter* canceled = nullptr;
-};
+// Is told what became of each watcher that needed a compacted revision. May be empty.
+using OnCompacted = std::function<void(bool resumed)>;
 
 // WatcherSet moves the watchers of a WatchHub or a proxy's WatchMux between their states, delivers
 // new revisions to them and cancels them. The source allocates the watchers, indexes them by range,
@@ -84,8 +79,8 @@ class WatcherSet {
     virtual void Delete(Cursor& watcher) = 0;
   };
 
-  WatcherSet(Owner& owner, const CompactedWatches& compacted)
-      : owner_(owner), compacted_(compacted) {}
+  WatcherSet(Owner& owner, OnCompacted on_compacted)
+      : owner_(owner), on_compacted_(std::move(on_compacted)) {}
 
   // Opens a prepared watcher as of `at`, at a source that is complete through `complete`.
   void Open(Cursor& watcher, Revision at, Revision complete);
@@ -136,7 +131,7 @@ class WatcherSet {
   void Leave(Cursor& watcher);
 
   Owner& owner_;
-  const CompactedWatches compacted_;
+  const OnCompacted on_compacted_;
   mvcc::WaitingWatchers waiting_;
 };
 
