@@ -177,7 +177,7 @@ void RaftLog::TakeInput(Time now, Input input) {
     // The registry does not know yet what was proposed before. The next sign of life brings it
     // again.
     if (attach_.starting()) break;
-    if (busy || !ProposeOwn(RecordKind::kRegistry, std::move(payload))) break;
+    if (busy || !ProposeOwn(RecordKind::kControl, std::move(payload))) break;
   }
   for (std::string& payload : input.commands) {
     if (busy || !ProposeOwn(RecordKind::kCommand, std::move(payload))) break;  // they come again
@@ -440,7 +440,7 @@ void RaftLog::MembersApplied(const replica::Membership& members) {
   if (!leads()) return;
   for (std::size_t i = known; i < members.removed.size(); ++i) {
     const replica::RegistryRemove gone{members.removed[i], "it was removed from the cluster"};
-    (void)ProposeOwn(RecordKind::kRegistry, replica::EncodeRegistryChange(gone));
+    (void)ProposeOwn(RecordKind::kControl, replica::EncodeRegistryChange(gone));
   }
 }
 

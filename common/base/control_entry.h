@@ -5,7 +5,7 @@
 
 #include "common/base/entry.h"
 
-// Four kinds of log entry share RecordKind::kRegistry. Only this file knows how their bytes differ.
+// Four kinds of log entry share RecordKind::kControl. Only this file knows how their bytes differ.
 namespace coppice {
 
 enum class ControlKind : std::uint8_t {
@@ -30,8 +30,7 @@ inline ControlKind ControlKindOf(std::string_view payload) {
 }
 
 inline ControlKind ControlKindOf(const Entry& entry) {
-  return entry.kind() == RecordKind::kRegistry ? ControlKindOf(entry.payload())
-                                               : ControlKind::kNone;
+  return entry.kind() == RecordKind::kControl ? ControlKindOf(entry.payload()) : ControlKind::kNone;
 }
 
 }  // namespace coppice

@@ -28,7 +28,7 @@ enum class RecordKind : std::uint8_t {
   kNoop = 1,           // the first entry of a leader's term; empty, or the term's ID
   kCommand = 2,        // a state machine command (mvcc::Command)
   kConfiguration = 3,  // a Raft configuration (raft::Configuration)
-  kRegistry = 4,       // a registry change (replica::Registry); makes no revision
+  kControl = 4,        // one of the kinds in control_entry.h; makes no revision
   // The following never travel: they are the WAL's own.
   kHardState = 64,
   kSegmentHeader = 65,

@@ -139,7 +139,7 @@ TEST_F(LineageTransportTest, PredecessorsPassFromTheSurvivorToEveryRole) {
 
   std::string record = replica::EncodeClusterVersion({Term(1)});
   replica::AttachPredecessors(record, {5});
-  const EntryPtr entry = Entry::Make(Term(1), Index(1), RecordKind::kRegistry, record);
+  const EntryPtr entry = Entry::Make(Term(1), Index(1), RecordKind::kControl, record);
   learner_.lineage.Committed({&entry, 1});
   ASSERT_TRUE(Connects(proxy_, learner_));
   EXPECT_EQ(proxy_.lineage.Get().predecessors, (replica::Predecessors{6, 5}));

@@ -19,7 +19,7 @@ bool KnownKind(const Entry& entry) {
     case RecordKind::kNoop:
     case RecordKind::kCommand:
     case RecordKind::kConfiguration:
-    case RecordKind::kRegistry:
+    case RecordKind::kControl:
       return entry.version() == 1;
     default:
       return false;

@@ -85,7 +85,7 @@ TEST_F(CoreTest, APrefaceListsTheAcceptedProposalsAndSharesTheirAppend) {
     return Proposal{1, RecordKind::kCommand, value, Entry::PayloadCrc(value), note};
   };
   Step(raft::Propose{{noted("1", ""), noted("too large", "b"), noted("3", "c")},
-                     Preface{RecordKind::kRegistry, "p", 9}});
+                     Preface{RecordKind::kControl, "p", 9}});
   const Output out = Take();
   ASSERT_EQ(out.append.size(), 3U);
   EXPECT_EQ(out.append[0]->payload(), std::string("pJ\0J\1c", 6));

@@ -70,7 +70,7 @@ TEST(Lineage, AVersionRecordSuppliesTheIdsThatANodeSkipped) {
   const Lineage leader = Elected(Elected({}, 1), 2);
   std::string record = EncodeClusterVersion({Term(2)});
   AttachTermStarts(record, *leader.terms);
-  const EntryPtr entry = Entry::Make(Term(2), Index(3), RecordKind::kRegistry, record);
+  const EntryPtr entry = Entry::Make(Term(2), Index(3), RecordKind::kControl, record);
   EXPECT_EQ(*Extended(Elected(Elected({}, 0), 2).terms, *entry, Term(2)), *leader.terms);
   EXPECT_EQ(Extended(leader.terms, *entry, Term(2)), leader.terms);
 }

@@ -28,7 +28,7 @@ class MachineTest : public testing::Test {
     replica::Registration learner;
     learner.id = NodeId(id);
     learner.name = "l" + std::to_string(id);
-    return Make(RecordKind::kRegistry,
+    return Make(RecordKind::kControl,
                 replica::EncodeRegistryChange(replica::RegistryJoin{learner}));
   }
   Status Apply(const std::vector<EntryPtr>& entries, std::size_t rows_max = SIZE_MAX) {
@@ -62,7 +62,7 @@ class MachineTest : public testing::Test {
 };
 
 TEST_F(MachineTest, AStampEntrySharesTheBatchOfItsWrites) {
-  const std::vector entries{Make(RecordKind::kRegistry, mvcc::BeginStampEntry({1})), Put("a")};
+  const std::vector entries{Make(RecordKind::kControl, mvcc::BeginStampEntry({1})), Put("a")};
   EXPECT_EQ(Machine::BatchSize(entries), 2U);
 }
 
@@ -77,7 +77,7 @@ TEST_F(MachineTest, AnEntryThatChangesMoreThanKeysEndsItsBatch) {
 TEST_F(MachineTest, TheClusterVersionAndLeasesLeaveTheStoreInFormatOne) {
   replica::ClusterVersion record{.term = Term(1), .nodes = {{NodeId(7), kOwnVersion}}};
   ASSERT_TRUE(Apply({Make(RecordKind::kCommand, mvcc::EncodeCommand(mvcc::LeaseGrantOp{1, 60})),
-                     Make(RecordKind::kRegistry, replica::EncodeClusterVersion(record))})
+                     Make(RecordKind::kControl, replica::EncodeClusterVersion(record))})
                   .ok());
   EXPECT_EQ(machine_.Took(out_), nullptr);
   record.storage = kLeasesVersion;
@@ -95,7 +95,7 @@ TEST_F(MachineTest, AVersionDeltaIsStoredAsACompleteRecord) {
       replica::EncodeClusterVersion({.term = Term(1), .nodes = {{NodeId(7), kOwnVersion}}});
   // A delta that precedes every complete record is skipped.
   for (const std::string& payload : {delta, first, delta}) {
-    ASSERT_TRUE(Apply({Make(RecordKind::kRegistry, payload)}).ok());
+    ASSERT_TRUE(Apply({Make(RecordKind::kControl, payload)}).ok());
     EXPECT_EQ(machine_.Took(out_), nullptr);
     ASSERT_TRUE(Machine(*store_).Load().ok());
   }
@@ -122,7 +122,7 @@ TEST_F(MachineTest, PredecessorsOutliveOlderLeadersRecordsRestartsAndSnapshots) 
   for (const replica::Predecessors& told : {replica::Predecessors{7}, {8, 7}, {}}) {
     std::string record = replica::EncodeClusterVersion({Term(1)});
     replica::AttachPredecessors(record, told);
-    ASSERT_TRUE(Apply({Make(RecordKind::kRegistry, record)}).ok());
+    ASSERT_TRUE(Apply({Make(RecordKind::kControl, record)}).ok());
     machine_.Took(out_);
   }
   const replica::Predecessors expected = {7, 8};

@@ -25,7 +25,7 @@ class RecorderTest : public testing::Test {
     mvcc::ApplyOutput out;
     for (std::uint64_t index = first; index <= last; ++index) {
       const auto number = static_cast<std::int64_t>(index);
-      entries.push_back(Entry::Make(Term(1), Index(index), RecordKind::kRegistry,
+      entries.push_back(Entry::Make(Term(1), Index(index), RecordKind::kControl,
                                     mvcc::BeginStampEntry({number})));
       out.events.push_back(std::make_shared<const mvcc::EventBatch>(
           mvcc::EventBatch{number, {{mvcc::Record::MakeTombstone("k", {number, 0}), {}}}}));
@@ -60,7 +60,7 @@ TEST_F(RecorderTest, SealsAnEmptySegmentAfterTheFirstBaseAndWhenIdle) {
 }
 
 TEST_F(RecorderTest, KeepsTheDoubtsOfItsChainInEachHeader) {
-  const std::vector raised{Entry::Make(Term(1), Index(11), RecordKind::kRegistry,
+  const std::vector raised{Entry::Make(Term(1), Index(11), RecordKind::kControl,
                                        mvcc::BeginStampEntry({9 * kSecond, 5 * kSecond, true}))};
   ASSERT_TRUE(recorder_.Add(raised, {}));
   Recorder resumed(recorder_.Seal(At(1, 11))->header);

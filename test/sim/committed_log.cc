@@ -20,7 +20,7 @@ void CommittedLog::Take(const voter::Voter& voter, Time now) {
     entries_.insert(entries_.end(), part.begin(), part.end());
     committed_at_.resize(entries_.size(), now);
     for (const EntryPtr& entry : part) {
-      if (entry->kind() == RecordKind::kRegistry) TakeVersion(*entry);
+      if (entry->kind() == RecordKind::kControl) TakeVersion(*entry);
       replica::Membership next;
       if (entry->kind() != RecordKind::kConfiguration) continue;
       if (!replica::MembershipIn(entry->payload(), next)) continue;

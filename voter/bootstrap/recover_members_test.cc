@@ -17,7 +17,7 @@ class RecoverMembersTest : public testing::Test {
     join.registration.name = member.name;
     join.registration.role = NodeRole::kVoter;
     join.registration.peer_urls = member.peer_urls;
-    boot_.window.push_back(Entry::Make(Term(1), ++boot_.last_index, RecordKind::kRegistry,
+    boot_.window.push_back(Entry::Make(Term(1), ++boot_.last_index, RecordKind::kControl,
                                        replica::EncodeRegistryChange(join)));
   }
   std::optional<replica::Membership> Recover(const std::vector<replica::Member>& hints = {}) {

@@ -25,7 +25,7 @@ std::optional<raft::Preface> Stamper::Next(const std::optional<VoterClocks::Medi
   Raise(clock->wall);
   const Micros raised_by = AheadOf(clock);
   const bool clamped = clock->disputed_by != 0 || raised_by > kUnmarkedRaiseMax;
-  return raft::Preface{RecordKind::kRegistry, mvcc::BeginStampEntry({floor_, raised_by, clamped}),
+  return raft::Preface{RecordKind::kControl, mvcc::BeginStampEntry({floor_, raised_by, clamped}),
                        mvcc::kStampSourceField};
 }
 

@@ -106,7 +106,7 @@ TEST(Stamper, ReportsOnceThatTheClockContradictsAStamp) {
 TEST(Stamper, RaisesTheTimeToTheLogsAndMarksALargeStep) {
   Stamper stamper;
   stamper.Appended(std::vector{
-      Entry::Make(Term(1), Index(1), RecordKind::kRegistry, mvcc::BeginStampEntry({kTrueWall}))});
+      Entry::Make(Term(1), Index(1), RecordKind::kControl, mvcc::BeginStampEntry({kTrueWall}))});
   EXPECT_EQ(NextTime(stamper, kTrueWall - 9), (mvcc::StampTime{kTrueWall, 9, false}));
   EXPECT_EQ(NextTime(stamper, kTrueWall - kSecond), (mvcc::StampTime{kTrueWall, kSecond, true}));
   EXPECT_EQ(NextTime(stamper, kTrueWall + 1, kYear), (mvcc::StampTime{kTrueWall + 1, 0, true}));

@@ -56,7 +56,7 @@ class TestLearner {
     if (time.time != 0) {
       std::string stamp = mvcc::BeginStampEntry(time);
       PutMessageField(stamp, mvcc::kStampSourceField, mvcc::kSourceUnknown);
-      Apply(RecordKind::kRegistry, stamp);
+      Apply(RecordKind::kControl, stamp);
       time_ = time.time;
       own_.doubts.Add(time);
     }

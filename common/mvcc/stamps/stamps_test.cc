@@ -33,7 +33,7 @@ class StampsTest : public testing::Test {
     ASSERT_TRUE(store_->Apply({.entries = entries}, out).ok());
   }
   void Open(const StampTime& time, const std::vector<std::string>& sources = {"source"}) {
-    Apply(RecordKind::kRegistry, StampPayload(time, sources));
+    Apply(RecordKind::kControl, StampPayload(time, sources));
   }
   // Release 0.15 applies a stamp entry as any other no-op.
   void Skip() { Apply(RecordKind::kNoop, ""); }
@@ -138,7 +138,7 @@ TEST_F(StampsTest, ABatchThatTheEngineRefusedIsStampedOnce) {
 TEST_F(StampsTest, ATimeThatFallsOrIsMalformedStampsNothing) {
   PutAt(100);
   PutAt(99);
-  Apply(RecordKind::kRegistry, std::string(kStampEntryPrefix));
+  Apply(RecordKind::kControl, std::string(kStampEntryPrefix));
   Put();
   EXPECT_EQ(StampOf(3), Stamp());
   EXPECT_EQ(StampOf(4), Stamp());

@@ -80,7 +80,7 @@ void Enrollment::StepVersion(Time now, const Facts& facts, Term applied_term,
 void Enrollment::Applied(const Entry& last, const replica::RegistryChangesPtr& changes) {
   if (changes != nullptr) unlisted_.push_back(changes);
   if (!versions_) return;
-  if (last.kind() == RecordKind::kRegistry) versions_->Applied(last.payload());
+  if (last.kind() == RecordKind::kControl) versions_->Applied(last.payload());
   if (last.kind() == RecordKind::kConfiguration) versions_->MembersChanged();
 }
 

@@ -40,7 +40,7 @@ class Log {
       Refusal refusal = Refusal::kNone;  // if set, the log refuses these writes
     };
     std::vector<Writes> writes;                        // only where this node leads
-    std::vector<std::string> registry;                 // payloads of kRegistry entries; as above
+    std::vector<std::string> registry;                 // payloads of kControl entries; as above
     std::vector<std::string> commands;                 // of this node's own; as above
     std::optional<NodeId> move_leader;                 // as above
     std::vector<MemberQuestion> members;               // as above

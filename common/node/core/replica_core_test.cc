@@ -387,7 +387,7 @@ TEST_F(ReplicaCoreTest, ANewNodeHasNoStateUntilItHasAppliedItsOwnRegistration) {
   replica::Registration own;
   own.id = NodeId(1);
   own.name = "own";
-  log_.entries.push_back(Entry::Make(Term(1), Index(6), RecordKind::kRegistry,
+  log_.entries.push_back(Entry::Make(Term(1), Index(6), RecordKind::kControl,
                                      replica::EncodeRegistryChange(replica::RegistryJoin{own})));
   log_.committed.push_back(log_.entries.back());
   Commit(1);

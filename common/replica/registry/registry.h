@@ -23,7 +23,7 @@ struct MetaWrite;
 
 namespace coppice::replica {
 
-// --- The payload of a kRegistry entry.
+// --- The payload of a kControl entry.
 
 struct RegistryJoin {  // a new node, or changed data of a known one
   Registration registration;
@@ -87,7 +87,7 @@ class Registry {
   bool LoadRow(std::string_view key, std::string_view value);
   void Clear();
 
-  // What the kRegistry entry at `index` changes: `rows`, empty before, for the same batch as the
+  // What the kControl entry at `index` changes: `rows`, empty before, for the same batch as the
   // entry's index. Nothing changes here before Take. Malformed payloads are refused,
   // equally everywhere.
   Outcome Plan(Index index, std::string_view payload, std::vector<mvcc::MetaWrite>& rows) const;

@@ -28,7 +28,7 @@ class RegistryKeeper {
  public:
   explicit RegistryKeeper(const Registry& registry) : registry_(registry) {}
 
-  // Each appends to `propose` the payloads of kRegistry entries to be proposed.
+  // Each appends to `propose` the payloads of kControl entries to be proposed.
   void BecomeLeader(Time now);
   void StepDown();
   // A quorum has confirmed this leader in a ReadIndex round that began at `sent_at`.

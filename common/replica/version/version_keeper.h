@@ -26,7 +26,7 @@ namespace coppice::replica {
 class VersionKeeper {
  public:
   struct Proposal {
-    std::string payload;  // of a kRegistry entry
+    std::string payload;  // of a kControl entry
     bool complete = false;
   };
   using Members = std::span<const Registration>;  // sorted by ID
@@ -36,7 +36,7 @@ class VersionKeeper {
   void Received(Time now, const RenewBundle& bundle);
   // Holds the cluster at `target` until a voter runs that version. 0 cancels.
   void SetDowngrade(MinorVersion target);
-  // A kRegistry entry has been applied.
+  // A kControl entry has been applied.
   void Applied(std::string_view payload);
   // This node may have joined or left the members.
   void NodeChanged(NodeId id);
