@@ -25,8 +25,8 @@ TEST(Plan, AFaultKindLessShiftsNothingElse) {
 TEST(Plan, RegionsAndSlowNodesShiftNothingElse) {
   int plain = 0;
   for (std::uint64_t seed = 1; seed <= 500; ++seed) {
-    const Plan without = MakePlan(seed, {.regions = 1, .slow_nodes = 0});
-    Plan with = MakePlan(seed, {});
+    const Plan without = MakePlan(seed, {.regions = 1, .slow_nodes = 0, .lasting = 0});
+    Plan with = MakePlan(seed, {.lasting = 0});  // only a seed with faults gets that phase
     plain += with.ToString() == without.ToString() ? 1 : 0;
     EXPECT_GE(with.election_timeout, 5 * with.regions.Widest());
     with.regions = {};

@@ -16,7 +16,7 @@ import threading
 
 from harness import BIN_DIR, COPPICECTL, LOADGEN, ROOT, Results, coppice, eventually
 from cluster.ctl import Tool
-from support import attached, listeners, snapshots
+from support import attached, listeners, quiet, snapshots
 from support.releases import (CURRENT, PREVIOUS, ctl, grant, leased_read, make_leader, overview, read_lease, stamps,
                               wait_for_version)
 
@@ -245,6 +245,31 @@ def zones_and_namespaces_reach_both_releases(old):
         restart(["l1"], old)  # replays what both releases have logged
 
 
+def a_watch_is_canceled_after_a_delete_that_the_previous_release_compacted(old):
+    def restart(programs):
+        cluster.stop(ORDER)
+        start(cluster, ORDER, programs)
+
+    def outcomes(prefix, revision):
+        return {quiet.outcome(cluster, name, prefix, revision) for name in ("v1", "l1", "p1")}
+
+    with cluster_of(old) as cluster:
+        restart(BIN_DIR)
+        watched = quiet.put(cluster, "gone/k") + 1
+        quiet.compact(cluster)
+        assert outcomes("quiet/", watched) == {"served"}
+        ctl(cluster, "p1", "downgrade", "enable", PREVIOUS, program=COPPICECTL)
+        restart(old)
+        quiet.delete(cluster, "gone/k")
+        quiet.compact(cluster)
+        restart(BIN_DIR)
+        upgraded = quiet.put(cluster, "other")
+        for _ in range(2):
+            assert outcomes("gone/", watched) == {"compacted"}
+            quiet.compact(cluster)
+        assert outcomes("unused/", upgraded) == {"served"}
+
+
 def the_previous_release_restores_a_backup(old):
     with tempfile.TemporaryDirectory() as folder:
         backup = os.path.join(folder, "backup.db")
@@ -266,6 +291,7 @@ def main():
     results.each((a_plain_cluster_upgrades_crashes_and_rolls_back,
                   so_does_one_with_tls_and_authentication_in_reverse_order, so_does_an_attached_one,
                   a_downgrade_to_an_older_release_ends_with_the_upgrade, zones_and_namespaces_reach_both_releases,
+                  a_watch_is_canceled_after_a_delete_that_the_previous_release_compacted,
                   the_previous_release_restores_a_backup, snapshots_move_between_the_releases),
                  build(PREVIOUS_COMMIT))
     return results.close()

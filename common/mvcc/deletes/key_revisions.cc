@@ -15,7 +15,12 @@ constexpr int kRankMax = 255;
 constexpr float kRanksPerBit = 4;
 
 std::uint16_t SharedPrefixSize(std::string_view a, std::string_view b) {
-  return static_cast<std::uint16_t>(std::ranges::mismatch(a, b).in1 - a.begin());
+  using Word = std::uint64_t;
+  const std::size_t size = std::min(a.size(), b.size());
+  std::size_t i = 0;
+  while (i + sizeof(Word) <= size && GetLe<Word>(&a[i]) == GetLe<Word>(&b[i])) i += sizeof(Word);
+  while (i < size && a[i] == b[i]) ++i;
+  return static_cast<std::uint16_t>(i);
 }
 
 // The boundaries form a trie, and `shared` has the depth at which each parts from the next. A rank
