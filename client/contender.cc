@@ -228,9 +228,8 @@ Status Contender::AwaitDelete(const std::string& key, Revision after, Time deadl
 Status Contender::Settle(const Status& status) {
   Status result = session_.status();
   if (result.ok()) result = status;
-  const bool may_be_held = std::exchange(may_be_held_, false);
   if (result.ok()) return result;
-  if (may_be_held && !key_.empty()) {
+  if (may_be_held_ && !key_.empty()) {
     session_.sweeper_->Keep(UsualKey(), {std::exchange(key_, {}), std::exchange(fate_, {})});
     revision_ = 0;
   } else {
@@ -244,8 +243,7 @@ Status Contender::StartMonitor() {
     monitor_ = std::jthread([this](const std::stop_token& stop) { deleted_ = AwaitLoss(stop); });
     return OkStatus();
   } catch (const std::system_error&) {
-    Release({.timeout = kWithdrawTimeout}).IgnoreError();
-    return ThreadRefused("watch " + name_);
+    return Settle(ThreadRefused("watch " + name_));
   }
 }
 

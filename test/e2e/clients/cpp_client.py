@@ -75,6 +75,10 @@ def a_successor_keeps_a_held_key_when_its_lock_fails(scene):
     second.fails("mutex lock inherited 1000", "")
     second.ok("mutex destroy inherited")
     relay.blocked = set()
+    second.ok("threads refuse")
+    for command in ("mutex lock inherited", "mutex try inherited"):
+        second.fails(command, "RESOURCE_EXHAUSTED: cannot start a thread")
+    second.ok("threads allow")
     assert second.ok("mutex lock inherited") == held
     second.ok("mutex unlock inherited")
     assert not scene.keys("inherited/")
