@@ -56,7 +56,12 @@ class RequestStream::Answer final : public Replier {
     const bool transient =
         status.code() == StatusCode::kUnavailable && !COPPICE_MUTANT(kNoKeepAliveRetry);
     if (transient && stream_.ScheduleRetry(message_, deadline_)) return;
-    stream_.Finish(StreamStatusOf(status));
+    if (status.code() == StatusCode::kPermissionDenied) {
+      stream_.refusal_.Update(StreamStatusOf(status));
+      stream_.OnAnswered(message_.size());
+    } else {
+      stream_.Finish(StreamStatusOf(status));
+    }
     Count(status.code(), nullptr);
   }
   void FailNotProposed(const Status& status) override { Fail(status); }
@@ -93,7 +98,7 @@ bool RequestStream::HasCapacity() const {
 }
 
 void RequestStream::OnMessage(std::string_view message) {
-  if (!IsOpen()) return;
+  if (!IsOpen() || !refusal_.ok()) return;
   if (backlog_.empty() && HasCapacity()) return Begin(message);
   if (backlog_.size() >= kBacklogBytesMax) {
     return Finish(ToStatus(EtcdError::kRequestTooManyRequests));
@@ -173,7 +178,7 @@ void RequestStream::Finish(const Status& status) {
 }
 
 void RequestStream::FinishIfIdle() {
-  if (half_closed_ && in_flight_ == 0 && backlog_.empty()) Finish(OkStatus());
+  if ((half_closed_ || !refusal_.ok()) && in_flight_ == 0 && backlog_.empty()) Finish(refusal_);
 }
 
 void RequestStream::OnHalfClose() {

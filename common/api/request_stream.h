@@ -23,7 +23,8 @@ namespace coppice::api {
 // While kInFlightMax requests are unanswered, or the client does not read its responses, further
 // messages wait in a backlog and flow control stops the client. A request that fails as
 // Unavailable, as during a leader change, is retried until its deadline, so the method must be
-// idempotent. Any other error ends the stream.
+// idempotent. Any other error ends the stream. PermissionDenied concerns only its own request, so
+// the requests that have arrived until then are answered first.
 //
 // Lives from the call's start until the call is over and the node has no request of it any more.
 // Thread: the loop's.
@@ -84,6 +85,7 @@ class RequestStream final : private io::TurnTask {
   std::list<Retry> retries_;  // an empty deque would take half a kilobyte
   std::string backlog_;       // messages, each behind its size (u32)
   Charge backlog_charge_;
+  Status refusal_;  // ends the stream after the last answer
   bool half_closed_ = false;
   bool finished_ = false;
 };

@@ -91,6 +91,21 @@ TEST_F(RequestStreamTest, AnErrorEndsItAndLaterAnswersGoNowhere) {
   EXPECT_TRUE(call_.messages_.empty());
 }
 
+TEST_F(RequestStreamTest, ARefusalEndsItOnlyAfterTheOtherRequestsAreAnswered) {
+  const Status denied = ToStatus(mvcc::Error::kPermissionDenied);
+  for (const char* const message : {"1", "2", "3"}) stream_->OnMessage(call_, message);
+  node_.asked[1].replier->Fail(denied);
+  stream_->OnMessage(call_, "too late");
+  EXPECT_EQ(node_.asked.size(), 3U);
+  Answer(0, "a");
+  EXPECT_FALSE(call_.finished_);
+  Answer(2, "c");
+  EXPECT_THAT(call_.messages_, ElementsAre("a", "c"));
+  EXPECT_EQ(call_.status_, StreamStatusOf(denied));
+  stream_->OnDone(call_);
+  node_.asked.clear();
+}
+
 TEST_F(RequestStreamTest, ANodeThatDropsARequestEndsIt) {
   stream_->OnMessage(call_, "1");
   node_.asked.clear();

@@ -141,6 +141,17 @@ def a_lease_is_usable_as_soon_as_its_key_outside_is_gone(site):
     expect(renew(site.a, lease), OK)
 
 
+def a_refused_renewal_does_not_hide_the_earlier_ones(site):
+    """etcd's Go client renews all its leases on one stream, and gives up those that get no answer."""
+    own, theirs = [site.a.lease(b"own%d" % i) for i in range(3)], site.b.lease(b"k")
+    for _ in range(10):
+        with contextlib.closing(site.a.stream("LeaseKeepAlive", ID=own[0])) as stream:
+            for lease in (*own[1:], theirs):
+                stream.send(ID=lease)
+            expect(sorted(int(answer["ID"]) for answer in iter(stream.next, None)), sorted(own))
+            expect_refusal(eventually(stream.status), "has a key outside")
+
+
 def leases_with_extreme_ids_are_listed(site):
     revoke_all(site.plain)
     leases = [-2**63, -1, 1, 2**63 - 1]
@@ -284,7 +295,8 @@ def main():
 
         check(addresses, an_option_allows_compaction, only_leases_inside_are_listed_or_revoked,
               leases_with_extreme_ids_are_listed, one_key_outside_protects_a_large_lease, authors_are_hidden,
-              anothers_lease_takes_no_key_and_no_renewal, a_lease_is_usable_as_soon_as_its_key_outside_is_gone)
+              anothers_lease_takes_no_key_and_no_renewal, a_lease_is_usable_as_soon_as_its_key_outside_is_gone,
+              a_refused_renewal_does_not_hide_the_earlier_ones)
         check(["l1", "p1"], a_lagging_node_knows_a_new_key_outside, a_canceled_revocation_starts_nothing,
               a_revocation_outlives_its_client)
         check(addresses, administration_is_refused)
