@@ -281,6 +281,8 @@ Error ScanHistory(const StoreState& store, Revision from, Revision to, std::size
 Revision LastChange(const StoreState& store, const KeyRange& range, Revision from,
                     Revision through) {
   constexpr int kVisitedKeysMax = 32 << 10;  // about half a millisecond
+  // Once a change is found, a later one only saves a proxy from asking again.
+  constexpr int kVisitedKeysMaxIfChanged = 2 << 10;
   const ViewTable::Guest guest = store.Visit();
   const PublishedView& view = guest.view();
   if (view.revision < through) return through;
@@ -290,7 +292,8 @@ Revision LastChange(const StoreState& store, const KeyRange& range, Revision fro
   Iterator it = Iterator::ChangedAfter(view.tree(), std::max(last, from - 1));
   int visited = 0;
   for (it.Seek(range.begin); last < through && it.valid() && !Beyond(range, it.key()); it.Next()) {
-    if (++visited > kVisitedKeysMax) return last >= from ? last : through;
+    if (++visited > kVisitedKeysMaxIfChanged && last >= from) return last;
+    if (visited > kVisitedKeysMax) return through;
     last = std::max(last, VersionAt(it.slot(), hiding).id.main);
   }
   return std::min(last, through);

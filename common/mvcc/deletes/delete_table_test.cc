@@ -99,6 +99,20 @@ TEST_F(DeleteTableTest, ProvesNothingFromRevisionOne) {
   EXPECT_FALSE(Quiet("unused", 1));
 }
 
+TEST_F(DeleteTableTest, ALargeRangeIsSearchedToItsEndOnlyWhileItSeemsQuiet) {
+  const Revision first = store_.Put("a/0", "v");
+  for (int i = 1000; i < 4000; ++i) store_.Put(fmt::format("a/{}", i), "v");
+  const Revision last = store_.Put("a/9", "v");
+  Sweep();
+  const Revision through = store_.View().compact_revision;
+  const Revision found = store_.store().LastChange(Between("a/", "a0"), first, through);
+  EXPECT_GE(found, first);
+  EXPECT_LT(found, last);
+  for (int i = 1000; i < 4000; ++i) store_.Put(fmt::format("a/{}", i), "new");
+  EXPECT_EQ(store_.store().LastChange(Between("a/", "a0"), last, through), last);
+  EXPECT_TRUE(Quiet("a/", last + 1));
+}
+
 TEST_F(DeleteTableTest, TravelsWithASnapshot) {
   const Revision deleted = ComeAndGo("a/k");
   Sweep();
