@@ -103,7 +103,8 @@ void CatchUp::OnGap(const Gap& gap) {
   const std::vector<MuxWatcher*>& behind = subscription_->behind();
   const Revision last = std::min(gap.last, subscription_->ring_first() - 1);
   for (std::size_t i = behind.size(); i-- > 0;) {
-    if (!behind[i]->replaying || behind[i]->next > last) continue;
+    // The other cohorts would only wait for the same compaction.
+    if (behind[i]->next > last || (!behind[i]->replaying && gap.compact_revision == 0)) continue;
     all_.shared_.watchers.Cancel(*behind[i], gap.compact_revision, gap.reason);
   }
 }

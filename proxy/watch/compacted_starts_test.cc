@@ -40,7 +40,7 @@ class CompactedStartTest : public testing::Test {
   }
 
   std::deque<TestSink> sinks_;
-  World world_{1, {.near_revisions = 0}};
+  World world_{1, {.cohort_revisions = 1, .near_revisions = 0}};
 };
 
 TEST_F(CompactedStartTest, AllWatchersOfARangeShareOneProofAndOneSubscription) {
@@ -64,6 +64,15 @@ TEST_F(CompactedStartTest, AWatcherThatMissedAChangeTakesNoOtherWithIt) {
   EXPECT_EQ(stale.compact_revision, 9);
   EXPECT_FALSE(quiet.canceled);
   EXPECT_EQ(world_.mux.Complete(*quiet.watcher), 9);
+}
+
+TEST_F(CompactedStartTest, OneAnswerCancelsStaleWatchersWhoseStartsAreFarApart) {
+  for (int i = 0; i < 3; ++i) Put("k", "old");
+  Compact();
+  for (Revision start = 2; start < 12; start += 3) Prepare(start);
+  OpenAll();
+  for (const TestSink& sink : sinks_) EXPECT_EQ(sink.compact_revision, 12);
+  EXPECT_EQ(world_.proofs, 1);
 }
 
 TEST_F(CompactedStartTest, TheRingServesNoCompactedChange) {
