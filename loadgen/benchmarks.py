@@ -5,7 +5,8 @@ Without options it replaces docs/benchmarks.md, its plot, the README's figures a
 --redo, --update and --redraw. With any option that changes what is measured, it writes them to --out or a new temporary
 folder. It saves after each row, goes on after a failure, and then exits with status 1.
 
-The section about a fleet of agents has a saved run of its own, which only --fleet replaces.
+The sections about a fleet of agents and about profile-guided optimization have saved runs of their own, which only
+--fleet and --pgo replace.
 
 COPPICE_BIN_DIR names Coppice's programs, and COPPICE_ETCD etcd's. Needs Go.
 """
@@ -35,6 +36,7 @@ from scenarios.setups import Pair, Plan
 
 ROOT = Path(__file__).resolve().parents[1]
 QUICK = Plan(rounds=2, seconds=0.2, scale=0.01, low_rate=100, high_rate=500, cap=1)
+PGO = Plan(rounds=3, seconds=3)
 # What each word of --only stands for.
 GROUPS = {section.name: [row.name for row in section.rows] or [SCALE_OUT] for section in SECTIONS}
 ORDER = [name for names in GROUPS.values() for name in names]
@@ -157,6 +159,8 @@ def parse() -> tuple[argparse.Namespace, Plan]:
     what("--resume", action="store_true", help="measure the saved run's missing and failed rows, with its plan")
     what("--redraw", action="store_true", help="write the pages from the saved run, without measuring")
     what("--fleet", action="store_true", help="measure only the fleet's section, which takes four minutes")
+    what("--pgo", action="store_true", help="measure only the gain of profile-guided optimization over the plain "
+         f"build in --against; {PGO.rounds} rounds with reads of {PGO.seconds} s take five minutes")
     add("--out", type=Path, metavar="DIR", help="write below this folder, in the checkout's layout")
     add("--quick", action="store_true", help="tiny sizes, to test the setup")
     add("--against", metavar="BIN_DIR", help="compare with these Coppice programs, not etcd")
@@ -174,13 +178,18 @@ def parse() -> tuple[argparse.Namespace, Plan]:
              if (value := getattr(args, field.name, None)) is not None}
     if args.against:
         given["against"] = os.path.abspath(args.against)
-    plan = dataclasses.replace(QUICK if args.quick else Plan(), **given)
+    plan = dataclasses.replace(QUICK if args.quick else PGO if args.pgo else Plan(), **given)
     if not (min(plan.rounds, plan.seconds, plan.low_rate, plan.high_rate, args.minutes) > 0 and 0 <= plan.cap <= 1):
         parser.error("numbers must be positive, and --cap at most 1")
     if (args.redo or args.resume or args.redraw) and (args.quick or set(given) - {"cap"}):
         parser.error("--redo, --update, --resume and --redraw keep the plan of the saved run")
     if args.fleet and (given or args.quick and not args.out):
         parser.error("--fleet has fixed sizes, and with --quick it needs --out")
+    if args.pgo and not args.against:
+        parser.error("--pgo needs --against with the plain programs, such as build/bin")
+    if args.pgo and not args.out and (args.quick or not results.optimized(BIN) or results.optimized(args.against)):
+        parser.error("--pgo needs --out, unless it compares COPPICE_BIN_DIR=build-optimized/bin with a plain build "
+                     "at full size")
     if args.cap and (args.redraw or args.resume or args.redo and SCALE_OUT not in args.redo):
         parser.error("--cap needs the section scale-out")
     for folder in () if args.redraw else filter(None, (BIN, plan.against)):
@@ -194,6 +203,11 @@ def peer_of(plan: Plan) -> str:
     return f"Coppice {results.commit(plan.against)}" if plan.against else f"etcd {etcd.version_of(etcd.find())}"
 
 
+def new_run(plan: Plan) -> Json:
+    return {**results.provenance(), "peer": peer_of(plan), "plan": dataclasses.asdict(plan), "rows": {},
+            "known_rows": list(ROWS)}
+
+
 def open_run(args: argparse.Namespace, plan: Plan) -> tuple[Json, Path]:
     """Returns a new or the saved run, and the folder below which its files go."""
     root = args.out or ROOT
@@ -201,11 +215,9 @@ def open_run(args: argparse.Namespace, plan: Plan) -> tuple[Json, Path]:
     if args.only and args.out and path.exists() and set(json.loads(path.read_bytes())["rows"]) - set(args.only):
         raise RuntimeError(f"{path} has other rows, which would be lost; use --redo or another --out")
     if not (args.redo or args.resume or args.redraw):
-        run: Json = {**results.provenance(), "peer": peer_of(plan), "plan": dataclasses.asdict(plan), "rows": {},
-                     "known_rows": list(ROWS)}
         complete = plan == Plan() and not args.only
-        return run, args.out or Path(ROOT if complete else tempfile.mkdtemp(prefix="coppice-benchmarks-"))
-    run = json.loads(path.read_bytes())
+        return new_run(plan), args.out or Path(ROOT if complete else tempfile.mkdtemp(prefix="coppice-benchmarks-"))
+    run: Json = json.loads(path.read_bytes())
     if not args.redraw:
         saved = (run["commit"], run["peer"], run["machine"]["cpu"])
         now = (results.commit(), peer_of(Plan(**run["plan"])), results.provenance()["machine"]["cpu"])
@@ -228,12 +240,31 @@ def measure_fleet(root: Path, quick: bool) -> int:
     return 1 if run["failures"] else 0
 
 
+def measure_pgo(root: Path, plan: Plan) -> int:
+    """Like `measure_fleet`, but only a complete run replaces the saved one, because the README quotes it."""
+    try:
+        others, run = json.loads((root / pages.RESULTS / "run.json").read_bytes()), new_run(plan)
+        with tempfile.TemporaryDirectory() as scratch:
+            Runner(run, Path(scratch), list(pages.PGO_ROWS), math.inf, None).measure_all()
+    except (*FAILURES, KeyboardInterrupt) as error:
+        sys.exit(f"benchmarks.py: {str(error) or 'interrupted'}")
+    if run["pending"]:
+        sys.exit(f"benchmarks.py: {', '.join(run['pending'])} failed, so nothing was saved")
+    del run["plan"]["against"]  # a path on this machine
+    results.write(root / pages.PGO_RUN, results.to_json(run))
+    pages.write_pages(others, root)
+    print(pages.pgo_section(run).strip())
+    return 0
+
+
 def main() -> int:
     args, plan = parse()
     signal.signal(signal.SIGTERM, signal.default_int_handler)  # so that the clusters are stopped
     clients.raise_file_limit()
     if args.fleet:
         return measure_fleet(args.out or ROOT, args.quick)
+    if args.pgo:
+        return measure_pgo(args.out or ROOT, plan)
     names = [] if args.redraw else args.redo or args.only or ORDER
     try:
         run, root = open_run(args, plan)

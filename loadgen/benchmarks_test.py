@@ -93,6 +93,16 @@ class Pages(unittest.TestCase):
     def test_a_comparison_with_ourselves_is_no_loss_to_etcd(self):
         self.assertEqual(pages.standalone_losses(run_of(STEADY, [6] * 5, row="read-loops")), [])
 
+    def test_the_quickstart_gets_the_range_of_the_conclusive_plain_ratios(self):
+        run = run_of([10] * 5, NOISY, row="put-sustained")
+        self.assertEqual(pages.quickstart(run), pages.quickstart(None))
+        self.assertIn("do not measure the difference", pages.quickstart(None))
+        run["rows"] |= run_of([10] * 5, STEADY, row="read-spread")["rows"]
+        self.assertIn("use 1.20x the CPU per request.", pages.quickstart(run))
+        run["rows"] |= run_of([10], [9], row="read-learners")["rows"]
+        self.assertIn("use 0.900x to 1.20x the CPU per request.", pages.quickstart(run))
+        self.assertLess(len(pages.quickstart(run)), len(pages.quickstart(None)))
+
     def test_too_few_rounds_are_disclosed(self):
         self.assertIn("fewer than 5", pages.warnings(run_of([1] * 4, STEADY)))
         self.assertNotIn("fewer than 5", pages.warnings(run_of([1] * 5, STEADY)))

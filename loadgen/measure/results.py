@@ -39,9 +39,13 @@ def release() -> str:
     return output_of([os.path.join(BIN, "coppice-voter"), "--version"]).split()[-1].partition("+")[0]
 
 
+def optimized(bin_dir: str) -> bool:
+    return os.path.realpath(bin_dir).endswith("/build-optimized/bin")
+
+
 def provenance() -> Json:
     return {"when": time.strftime("%Y-%m-%d %H:%M UTC", time.gmtime()), "commit": commit(), "release": release(),
-            "optimized": os.path.realpath(BIN).endswith("/build-optimized/bin"),
+            "optimized": optimized(BIN),
             "machine": {"cpu": proc_field("/proc/cpuinfo", "model name"), "cores": len(os.sched_getaffinity(0)),
                         "memory": proc_field("/proc/meminfo", "MemTotal"), "kernel": platform.release(),
                         "fdatasync_2k_us": fdatasync_us()}}

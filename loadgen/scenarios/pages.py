@@ -19,11 +19,12 @@ from .setups import ROUND_TRIP_MS
 RESULTS = Path("results", "benchmarks")
 CORES_RUN = RESULTS / "cores" / "run.json"  # from read-scale-out --only cores --name benchmarks/cores
 FLEET_RUN = RESULTS / "fleet" / "run.json"  # from benchmarks.py --fleet
+PGO_RUN = RESULTS / "pgo" / "run.json"  # from benchmarks.py --pgo
 README_PART = re.compile(r"(?<=<!-- loadgen/benchmarks.py writes from here -->\n).*?(?=<!-- to here -->)", re.S)
 README_TEMPLATES = ("README.md.in", "README-scale-out.md.in")  # one for each part, in order
 LEFT_OUT = "The section `attach` is left out: it needs etcd 3.5.18 or newer, and the peer is {peer}."
-QUICKSTART = ("\nThe packages have that optimization, but **the quickstart's build does not**, so expect it to use "
-              "more CPU. These results do not measure the difference.")
+QUICKSTART = "\nThe packages have that optimization, but **the quickstart's build does not**, so expect it to use {}."
+SMOKE = "\n**This is a smoke run at reduced sizes. Its figures mean nothing.**\n"
 REPEATED = "This is the second attempt. In the first, the control varied more than twofold."
 FIGURES = {"cpu_us": "Server CPU, µs", "voter_us": "- voters", "learner_us": "- learners", "proxy_us": "- proxies",
            "client_us": "Client CPU, µs", "per_s": "Per second", "p50_ms": "p50, ms", "p99_ms": "p99, ms",
@@ -44,6 +45,9 @@ HEADLINES = (("Linearizable reads/s of 10,000 keys, through proxies", "read-spre
              ("Puts/s, sustained with compaction", "put-sustained", "per_s", TRIO.format("1 proxy")),
              ("Write outage when the leader hangs, with default timeouts, s", "outage", "seconds",
               TRIO.format("2 proxies")))
+# The rows that --pgo measures, and their labels.
+PGO_ROWS = {"read-spread": "Read among 10,000 keys, through proxies",
+            "read-learners": "Read of one key, directly at learners", "put-sustained": "Sustained put"}
 # What the README calls a row that etcd wins, if not by its label.
 TOPICS = {"watch-now": "opening a watch without a start revision", "handshake": "TLS handshakes",
           "program-size": "program size", "compaction": "compaction"}
@@ -146,6 +150,30 @@ def attach_section(run: Json) -> str:
         [text, *both(run, name, value), proxied(run, name, value)] for text, name, value in lines])}).rstrip()
 
 
+def plain_ratio(pgo: Json, name: str, value: str) -> float | None:
+    """Returns the plain build's median over the optimized one's, unless that is inconclusive."""
+    rounds = rounds_of(pgo, name)
+    found = quotient(*(median(values(rounds, side, value)) for side in ("peer", "coppice")))
+    return None if inconclusive(rounds, value) else found
+
+
+def quickstart(pgo: Json | None) -> str:
+    found = sorted(filter(None, (plain_ratio(pgo, name, "cpu_us") for name in PGO_ROWS))) if pgo else []
+    span = " to ".join(dict.fromkeys(f"{number(each)}x" for each in found[:1] + found[-1:]))
+    return QUICKSTART.format(f"{span} the CPU per request" if found else
+                             "more CPU. These results do not measure the difference")
+
+
+def pgo_section(pgo: Json) -> str:
+    lines = [[f"{text}, {unit}", figure(pgo, name, "coppice", value), figure(pgo, name, "peer", value),
+              f"{number(found)}x" if (found := plain_ratio(pgo, name, value)) else "inconclusive"]
+             for value, unit in (("cpu_us", "server CPU µs"), ("per_s", "per s")) for name, text in PGO_ROWS.items()]
+    return filled("pgo.md.in", {
+        "table": table(["Measurement", "Optimized", "Plain", "Ratio"], lines), "peer": pgo["peer"],
+        "smoke": SMOKE * (pgo["plan"]["scale"] < 1), "provenance": results.describe(pgo),
+        "rounds": pgo["plan"]["rounds"], "seconds": f"{pgo['plan']['seconds']:g}"}).rstrip()
+
+
 def standalone_losses(run: Json) -> list[str]:
     """Returns the rows whose main figure etcd wins against a cluster that is not attached to it."""
     return [name for name, row in ROWS.items() if name not in names_in("attach", "loops")  # loops has no etcd
@@ -206,7 +234,7 @@ def round_counts(run: Json) -> list[int]:
 
 
 def warnings(run: Json) -> str:
-    text = "\n**This is a smoke run at reduced sizes. Its figures mean nothing.**\n" if run["plan"]["scale"] < 1 else ""
+    text = SMOKE if run["plan"]["scale"] < 1 else ""
     if missing := incomplete(run, [*known(run, list(ROWS)), SCALE_OUT]):
         text += f"\n**Measurements with failed or missing rounds: {len(missing)}.**\n"
     if 0 < round_counts(run)[0] < ROUNDS_MIN:
@@ -248,15 +276,16 @@ def tables(run: Json) -> Json:
             for text, value in (("Read, p50", "p50_ms"), ("Read, p99", "p99_ms"), ("Write, p50", "write_ms"))])}
 
 
-def fields(run: Json, cores: Json | None) -> Json:
-    """Returns what the templates may name. `cores` is the saved run of that part."""
+def fields(run: Json, cores: Json | None, pgo: Json | None) -> Json:
+    """Returns what the templates may name. `cores` and `pgo` are the saved runs of those parts."""
     counts = round_counts(run)
     light = [found for name in names_in("latency") if (found := relative(run, name, "cpu_us"))]
     return {
         "light_load": f"{number(min(light), 2)}x to {number(max(light), 2)}x" if light else "not measured",
         "many_connections": ratio(run, "read-connections", "cpu_us", unit="x"),
         **tables(run), **scale_out_fields(run), "attach": attach_section(run), "warnings": warnings(run),
-        "many_cores": scale_out_sections.cores_section(cores), "quickstart": QUICKSTART * bool(run.get("optimized")),
+        "many_cores": scale_out_sections.cores_section(cores), "pgo": pgo_section(pgo) if pgo else "",
+        "quickstart": quickstart(pgo) * bool(run.get("optimized")),
         "provenance": provenance(run), "build": results.describe_build(run), "peer": run["peer"],
         "cores": run["machine"]["cores"], "seconds": f"{run['plan']['seconds']:g}", "round_trip": ROUND_TRIP_MS,
         "rounds": " to ".join(map(str, sorted({counts[0], counts[-1]}))), "cycles": joining.CYCLES,
@@ -296,7 +325,8 @@ def write_pages(run: Json, root: Path) -> None:
         if (saved := root / CORES_RUN).exists():
             cores = scale_out_sections.without_baseline(json.loads(saved.read_bytes()))
             results.write(saved.with_name("README.md"), results_page.page(cores, ()))
-        found = fields(run, cores) | {"fleet": fleet_section.text(root / FLEET_RUN)}
+        pgo = json.loads((root / PGO_RUN).read_bytes()) if (root / PGO_RUN).exists() else None
+        found = fields(run, cores, pgo) | {"fleet": fleet_section.text(root / FLEET_RUN)}
         results.write(root / "docs" / "benchmarks.md", filled("benchmarks.md.in", found))
         if readme.exists():
             parts = (f"\n{filled(template, found)}\n" for template in README_TEMPLATES)

@@ -99,6 +99,24 @@ def the_fleet_is_measured_without_touching_other_sections(out):
     assert "| Coppice | 60 of 60 | 0 |" in page and "| 60 of 60 | 120 |" in page, page
 
 
+def only_a_complete_comparison_with_the_plain_build_is_published(out):
+    shutil.copytree(ROOT / "results/benchmarks", out / "results/benchmarks", ignore=shutil.ignore_patterns("pgo"))
+    shutil.copy(ROOT / "README.md", out)
+    (out / "bin").mkdir()
+    (out / "bin/coppice-voter").symlink_to(Path(harness.BIN_DIR, "coppice-voter").resolve())
+    pgo = ("benchmarks.py", "--pgo", "--quick", "--rounds=1", "--against")
+    assert "needs --out" in run(*pgo, harness.BIN_DIR, status=2).stderr
+    assert "nothing was saved" in run(*pgo, out / "bin", "--out", out, status=1).stderr
+    assert not (out / "results/benchmarks/pgo").exists()
+    run(*pgo, harness.BIN_DIR, "--out", out)
+    page, readme = (out / "docs/benchmarks.md").read_text(), (out / "README.md").read_text()
+    section = page.partition("### Without profile-guided optimization")[2].partition("\n## ")[0]
+    assert section.count("x |\n") == 6 and "smoke run" in section and saved(out) == saved(ROOT), section
+    assert "x the CPU per request." in readme and readme.count("\n") == (ROOT / "README.md").read_text().count("\n")
+    run("benchmarks.py", "--redraw", "--out", out)
+    assert (out / "docs/benchmarks.md").read_text() == page
+
+
 def a_failed_setup_is_recorded_and_the_run_goes_on(out):
     (out / "bin").mkdir()
     (out / "bin/coppice-voter").symlink_to(Path(harness.BIN_DIR, "coppice-voter").resolve())
@@ -144,6 +162,7 @@ def main():
     for case in (a_quick_run_fills_every_table, a_row_is_redone_only_into_a_run_of_the_same_commit,
                  a_stopped_run_resumes_with_the_rows_that_it_lacks, updated_rows_name_their_own_commit,
                  the_manual_is_what_the_saved_run_gives, the_fleet_is_measured_without_touching_other_sections,
+                 only_a_complete_comparison_with_the_plain_build_is_published,
                  a_failed_setup_is_recorded_and_the_run_goes_on,
                  an_old_etcd_leaves_out_the_section_that_attaches, a_quick_run_leaves_the_manual_alone,
                  every_part_of_the_scale_out_benchmark_runs):
