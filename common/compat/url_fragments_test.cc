@@ -129,6 +129,19 @@ TEST_F(FragmentsInRegistry, FollowTheClusterVersionWithoutTheNodesHelp) {
   EXPECT_EQ(Record().registration, Proxy(500));
 }
 
+TEST_F(FragmentsInRegistry, ManyLargeRecordsAreConvertedInSteps) {
+  SetVersion(kOwnVersion);
+  for (std::uint64_t id = 1; id <= 41; ++id) {
+    Registration node = Proxy(id <= 40 ? 1024 : 0);
+    node.id = NodeId(id);
+    node.name = std::to_string(id);
+    ASSERT_EQ(Join(node), 1U);
+  }
+  EXPECT_EQ(SetVersion(kPreviousVersion), 33U) << "32 large ones, and the small one";
+  EXPECT_EQ(SetVersion(kPreviousVersion), 8U);
+  EXPECT_EQ(SetVersion(kPreviousVersion), 0U);
+}
+
 TEST_F(FragmentsInRegistry, UrlsThatARelayDroppedReturnAfterTheUpgrade) {
   EXPECT_EQ(Join(AfterPreviousRelease(SentTo(kPreviousVersion, Proxy(500)))), 1U);
   EXPECT_EQ(Join(Proxy(500)), 0U) << "0.16 would apply it as no change";

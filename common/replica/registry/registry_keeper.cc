@@ -22,6 +22,8 @@ constexpr Micros kConfirmedFor = 1500 * kMillisecond;
 constexpr int kRenewalsPerTtl = 4;
 constexpr std::size_t kBundleNodesMax = 4096;
 constexpr std::size_t kBundleNamespaceUrlsMax = 32768;  // a join that is dropped is sent again
+// In the records that are converted at a time. Applying them delays writes on every node.
+constexpr std::size_t kConvertedUrlsMax = 32768;
 
 // A node counts as stopped once it has missed two heartbeats, allowing for their relays.
 Micros SilenceOfStopped(const Registration& node) {
@@ -117,9 +119,12 @@ void RegistryKeeper::SetClusterVersion(Time now, MinorVersion version,
                                        std::vector<std::string>& propose) {
   if (!leading_ || (std::exchange(version_, version) == version && now < convert_at_)) return;
   convert_at_ = now + kExpireInterval;
+  std::size_t urls = 0;
   for (const auto& [id, node] : registry_.nodes()) {
     const Registration& record = node.registration;
-    if (record.url_fragments != compat::UrlFragmentsFor(version, record)) {
+    if (record.url_fragments == compat::UrlFragmentsFor(version, record)) continue;
+    urls += record.namespace_urls.size();
+    if (urls <= kConvertedUrlsMax || record.namespace_urls.empty()) {
       ProposeJoin(now, record, propose);
     }
   }
