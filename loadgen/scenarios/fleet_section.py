@@ -50,7 +50,7 @@ def quiet_sample(system: str, agents: int) -> Json:
     progress(f"{system}: {steps.describe(rows[-1])}")
     if failures:
         raise RuntimeError(failures[0])
-    return {"system": system, "agents": agents, "compact": rows[-1]}
+    return {"system": system, "agents": agents, "compact": rows[-1], "provenance": results.provenance()}
 
 
 def measure(quick: bool) -> Json:
@@ -80,7 +80,10 @@ def quiet_part(run: Json) -> list[str]:
     lines = [[system_of(run, found), f"{found['compact']['moves']:,} of {found['agents']:,}",
               f"{found['compact']['relists']:,}", number(found["compact"]["back_s"], 2)]
              for found in run.get("quiet", ())]
-    return [QUIET, table(["System", "Moved", "Lists after the move", "All back, s"], lines)] if lines else []
+    if not lines:
+        return []
+    return [QUIET, table(["System", "Moved", "Lists after the move", "All back, s"], lines),
+            results.describe(run["quiet"][0]["provenance"])]
 
 
 def line(run: Json, found: Json) -> list[str]:
@@ -103,4 +106,4 @@ def text(saved: Path) -> str:
     smoke = ["**This is a smoke run at a reduced size. Its figures mean nothing.**"] if run["agents"] < AGENTS else []
     return "\n\n".join([*smoke, table(head, [line(run, found) for found in run["samples"]]),
                         *(f"**Failed:** {failed}" for failed in run["failures"]), METHOD.format(**run),
-                        *quiet_part(run), results.describe(run)])
+                        results.describe(run), *quiet_part(run)])
