@@ -48,7 +48,7 @@ class Comparison {
       operations -= ApplyBatch();
       CompareRead();
       if (rng().Chance(0.3)) harness_.store().upkeep().CollectGarbage();
-      CompareLastChange();
+      CompareLastChange(harness_.store());
       if (rng().Chance(0.05)) CompareCursor();
       if (rng().Chance(0.05)) CompareRing();
       if (rng().Chance(0.02)) CompareHistory();
@@ -56,6 +56,7 @@ class Comparison {
         ASSERT_TRUE(harness_.store().upkeep().Flush().ok());
       }
       if (rng().Chance(0.001)) harness_.Reopen();
+      if (!exact_ && rng().Chance(0.01)) CompareSnapshot();
     }
     harness_.Reopen();
     CompareHistory();
@@ -232,8 +233,24 @@ class Comparison {
         Error::kCompacted);
   }
 
+  // Sometimes it has no delete table, like a restored store.
+  void CompareSnapshot() {
+    auto copy = harness_.place().Snapshot(*harness_.store().engine());
+    std::vector<KvEngine::Write> erasures;
+    const auto add = [&erasures](std::string_view key, std::string_view /*value*/) {
+      erasures.push_back({KvEngine::Family::kMeta, std::string(key), "", true});
+      return true;
+    };
+    ASSERT_TRUE(copy->Scan(KvEngine::Family::kMeta, "deletes/", "deletes0", add).ok());
+    ASSERT_TRUE(rng().Chance(0.7) || copy->Apply(erasures).ok());
+    Harness other(std::make_unique<testing::MemoryPlace>());
+    auto prepared = other.store().snapshots().Prepare(std::move(copy));
+    ASSERT_TRUE(other.Install(harness_, std::move(prepared).value()).ok());
+    for (int i = 0; i < 50; ++i) CompareLastChange(other.store());
+  }
+
   // A table that has room is exact. Any other may only name a later revision.
-  void CompareLastChange() {
+  void CompareLastChange(const Store& store) {
     const Revision through = model_.compact_revision();
     const KeyRange range = generator_.NextKeyRange();
     if (through < 2 || range.Empty()) return;
@@ -241,7 +258,7 @@ class Comparison {
     const auto in_range = [&range](const auto& change) { return range.Contains(change.kv.key); };
     Revision expected = through;
     while (expected >= from && std::ranges::none_of(model_.At(expected), in_range)) --expected;
-    const Revision last = std::max(harness_.store().LastChange(range, from, through), from - 1);
+    const Revision last = std::max(store.LastChange(range, from, through), from - 1);
     ASSERT_GE(last, expected);
     ASSERT_TRUE(!exact_ || last == expected) << last << " instead of " << expected;
   }

@@ -328,8 +328,8 @@ class Store {
   virtual Error LookUpHistory(const RangeHistoryOp& op, Revision to, std::size_t rows_max,
                               RangeHistory& out, const HistoryLimit& limit = {}) const = 0;
   // For a watch that starts at the compacted revision `from`. Returns a revision below `from` if no
-  // key of the range has changed in [from, through]. Otherwise, and in any doubt, it returns the
-  // last one of those at which a key may have changed. Bounded work in memory. Any thread.
+  // key of the range has changed in [from, through]. Otherwise, and in any doubt, it returns one of
+  // those at which a key may have changed, usually the last. Bounded work in memory. Any thread.
   virtual Revision LastChange(const KeyRange& range, Revision from, Revision through) const = 0;
 
   // Reads the values of predecessors that batches of the ring lack. Those that a compaction has

@@ -39,7 +39,7 @@ struct WatchHubOptions {
 // skipped revisions. HistoryPlanner decides what is read for it.
 //
 // A watcher that needs a compacted revision skips to the compaction if its range has not changed
-// (ADR 0071). Otherwise it is canceled, with `next` at the last revision that may have changed it.
+// (ADR 0071). Otherwise it is canceled, with `next` at a revision that may have changed it.
 //
 // A revision may have hundreds of thousands of events: they are matched and encoded a step at a
 // time, and delivered at once. Until then revision() is the one before, and later ones wait.
