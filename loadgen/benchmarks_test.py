@@ -1,7 +1,9 @@
 """Checks the benchmarks' statistics and their presentation on made-up samples."""
 
 import dataclasses
+import json
 import unittest
+from pathlib import Path
 
 from measure import clients, rounds, stats, tables
 from rehearsal import steps
@@ -124,6 +126,7 @@ class Fleet(unittest.TestCase):
     def test_the_lists_after_a_compaction_are_shown_only_if_they_were_measured(self):
         self.assertEqual(fleet_section.quiet_part({"peer": "etcd 3.7.1"}), [])
         found = {"system": "etcd", "agents": 1000, "compact": {"moves": 1000, "relists": 2000, "back_s": 1.5}}
+        found["provenance"] = json.loads((Path(__file__).resolve().parents[1] / pages.FLEET_RUN).read_bytes())
         self.assertIn("| etcd 3.7.1 | 1,000 of 1,000 | 2,000 | 1.5 |",
                       fleet_section.quiet_part({"peer": "etcd 3.7.1", "quiet": [found]})[1])
 
