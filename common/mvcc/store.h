@@ -241,9 +241,10 @@ struct StoreOptions {
 // Snapshots::Install and Upkeep's garbage collection and trimming change the index too, so they
 // belong to the same role. View, Pin and Quiesce run on any loop, each loop naming its id. Range,
 // ReadTxn and NewCursor run on the loop that has the view, or on any thread if the view is pinned.
-// Readers never block the writer, nor it them. EventsFrom, ScanHistory, LoadPredecessors, Visit,
-// KeyCount, ValueBytes, Values, DiskBytes and engine may be called by any thread. A loop that never
-// calls Quiesce, and a cursor that is kept, keep all that later batches replace.
+// Readers never block the writer, nor it them, except that LastChange and a sweep share a lock on
+// the delete table. EventsFrom, ScanHistory, LoadPredecessors, Visit, KeyCount, ValueBytes, Values,
+// DiskBytes and engine may be called by any thread. A loop that never calls Quiesce, and a cursor
+// that is kept, keep all that later batches replace.
 class Store {
  public:
   // Errors as for Snapshots::Prepare; kIndexTooLarge only with `stops_at_memory_limit`.

@@ -13,8 +13,8 @@
 
 namespace coppice::mvcc {
 
-// DeleteMark is what entries change of the delete table. It is stored with every compaction, so
-// that a later start can tell whether tombstones were erased that the table lacks.
+// DeleteMark holds the part of the delete table that applying entries changes. Every compaction
+// stores it, so that a later start can tell whether the table lacks any erased tombstones.
 struct DeleteMark {
   // Deletes through this revision may be unknown. A watch from revision 1 is never proven.
   Revision floor = 1;
@@ -39,7 +39,7 @@ class DeleteTable {
   std::size_t bytes() const;
 
   // --- Opening a store, in this order.
-  Status Load(const KvEngine& engine);
+  Status Load(const KvEngine& engine);  // DataLoss if a row is malformed
   void CountLoaded(Revision tombstone);
   // Raises the floor unless the table and the loaded tombstones together have every delete.
   DeleteMark FinishLoad(Revision compact_revision) const;
@@ -49,11 +49,12 @@ class DeleteTable {
   void CountReleased(Revision tombstone) { released_ += tombstone >= through_ ? 1 : 0; }
   // Records a key's newest one, before a view lacks it. Keys ascend within a sweep.
   void Add(std::string_view key, Revision tombstone);
-  // Coarsens the table if it is full. `index` tells where the live keys are.
+  // Coarsens the table to half of `bytes_max` if it is full. That needs up to three times
+  // `bytes_max` for a moment, and some milliseconds. `index` tells where the live keys are.
   void Trim(const Inner& index);
   // The index has no tombstone left below `compact_revision`.
   void EndSweep(Revision compact_revision);
-  // The rows that must be written before the sweep erases anything, and then Stored.
+  // Write these rows before the sweep erases anything, and then call Stored.
   bool has_unstored() const { return unstored_; }
   std::vector<KvEngine::Write> UnstoredRows() const;
   void Stored();
