@@ -19,12 +19,11 @@ constexpr int kPingsMax = 3;  // unanswered, one a tick
 class SimClient::Channel final : public SocketHandler,
                                  public std::enable_shared_from_this<Channel> {
  public:
-  Channel(SimClient& client, int endpoint) : client_(client), endpoint_(endpoint) {}
+  Channel(SimClient& client, Address address) : client_(client), address_(address) {}
   ~Channel() override { Disconnect(); }
 
   void Connect() {
-    const Address& address = client_.addresses_[static_cast<std::size_t>(endpoint_)];
-    flow_ = network().Dial(client_.options_.host, address.host, address.port, *this);
+    flow_ = network().Dial(client_.options_.host, address_.host, address_.port, *this);
     client_.After(kConnectTimeout, [weak = weak_from_this()] {
       const auto self = weak.lock();
       if (self && !self->connected_) self->Lost("connection timed out");
@@ -87,7 +86,7 @@ class SimClient::Channel final : public SocketHandler,
   }
 
   SimClient& client_;
-  const int endpoint_;
+  const Address address_;
   std::uint64_t flow_ = 0;
   bool connected_ = false;
   bool lost_ = false;
@@ -224,7 +223,7 @@ void SimClient::Channel::Lost(std::string_view why) {
   if (std::exchange(lost_, true)) return;
   const auto self = shared_from_this();
   Disconnect();
-  if (const auto at = client_.channels_.find(endpoint_);
+  if (const auto at = client_.channels_.find(address_);
       at != client_.channels_.end() && at->second.get() == this) {
     client_.channels_.erase(at);
   }
@@ -251,7 +250,7 @@ SimClient::~SimClient() {
 
 void SimClient::Leave() {
   timers_.clear();
-  for (const auto& [endpoint, channel] : channels_) channel->Leave();
+  for (const auto& [address, channel] : channels_) channel->Leave();
 }
 
 ClientWorld::TimerId SimClient::After(Micros delay, std::function<void()> task) {
@@ -271,9 +270,11 @@ ClientWorld::TimerId SimClient::After(Micros delay, std::function<void()> task) 
 
 std::unique_ptr<Call> SimClient::Open(int endpoint, const CallOptions& options,
                                       CallEvents& events) {
-  std::shared_ptr<Channel>& channel = channels_[endpoint];
+  Address address = addresses_[static_cast<std::size_t>(endpoint)];
+  if (options.in_keys) address.port = kKeysPort;
+  std::shared_ptr<Channel>& channel = channels_[address];
   if (channel == nullptr || channel->lost()) {
-    channel = std::make_shared<Channel>(*this, endpoint);
+    channel = std::make_shared<Channel>(*this, address);
     channel->Connect();
   }
   return std::make_unique<ClientCall>(channel, *this, options, events);

@@ -1,5 +1,6 @@
 #pragma once
 
+#include <compare>
 #include <cstdint>
 #include <functional>
 #include <map>
@@ -29,6 +30,7 @@ class SimClient final : public ClientWorld {
   struct Address {
     HostId host = 0;
     std::uint16_t port = 0;
+    auto operator<=>(const Address&) const = default;
   };
 
   SimClient(Fabric& fabric, const Options& options, const std::vector<Endpoint>& endpoints,
@@ -58,7 +60,7 @@ class SimClient final : public ClientWorld {
   const std::vector<Address> addresses_;
   TimerId last_timer_ = 0;
   std::map<TimerId, std::function<void()>> timers_;
-  std::map<int, std::shared_ptr<Channel>> channels_;  // by endpoint: the one that new calls use
+  std::map<Address, std::shared_ptr<Channel>> channels_;  // those that new calls use
   std::shared_ptr<bool> alive_ = std::make_shared<bool>(true);
 };
 

@@ -183,6 +183,7 @@ constexpr CoverageLine kLines[] = {
      "a watch with a start revision opened with the default consistency"},
     {"watches-compacted", "a watch was canceled because of a compaction"},
     {"events-after-a-compacted-start", "... or got events, because its range had not changed"},
+    {"quiet-watches-in-a-namespace", "... at a listener with a namespace"},
     {"delete-tables-lost", "a store was opened without its delete table"},
     {"watch-events", "events that watches saw"},
     {"watch-progress", "progress responses"},

@@ -34,10 +34,9 @@ api::Url PeerUrl(const std::string& host) {
   return {host, kPeerPort};
 }
 
-api::ListenUrl NamespaceUrl(const std::string& host) {
+api::ListenUrl NamespaceUrl(const std::string& host, std::uint16_t port, std::string_view prefix) {
   const auto urls = api::ParseListenUrls(
-      "--listen-client-urls",
-      fmt::format("http://{}:{}?namespace={}", host, kNamespacePort, kNamespace));
+      "--listen-client-urls", fmt::format("http://{}:{}?namespace={}", host, port, prefix));
   COPPICE_CHECK(urls.ok());
   return urls->front();
 }
@@ -82,7 +81,10 @@ process::CommonFlags Machine::Flags() const {
   flags.name = name_;
   flags.zone = names_.zone;
   flags.listen_client_urls = {{{name_, kClientPort}, {}}};
-  if (plan_.lasting.on) flags.listen_client_urls.push_back(NamespaceUrl(name_));
+  if (plan_.lasting.on) {
+    flags.listen_client_urls.push_back(NamespaceUrl(name_, kNamespacePort, kNamespace));
+    flags.listen_client_urls.push_back(NamespaceUrl(name_, kKeysPort, kKeysNamespace));
+  }
   flags.memory.flags.limit = plan_.lasting.memory_limit;
   flags.memory.client_bytes = plan_.lasting.client_bytes;
   flags.threads = plan_.threads;
@@ -344,7 +346,10 @@ void Machine::OpenPort() {
     }
   }
   port_ = std::make_unique<GrpcPort>(*process_, kClientPort, std::move(targets));
-  if (plan_.lasting.on) port_->Listen(kNamespacePort, /*listener=*/1);
+  if (plan_.lasting.on) {
+    port_->Listen(kNamespacePort, /*listener=*/1);
+    port_->Listen(kKeysPort, /*listener=*/2);
+  }
   process_->Kick();
 }
 

@@ -368,6 +368,7 @@ WorkloadOptions Plan::OptionsOfWorkload() const {
   options.stalled_watchers = stalled_watchers;
   options.lease_holders = lease_holders;
   options.lock_contenders = lock_contenders;
+  options.namespaces = lasting.on;
   options.auth = auth;
   options.read_leases = read_leases;
   // A lease ages by a ReadIndex round and by the way down the tree, and loses a margin at each hop.

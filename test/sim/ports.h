@@ -57,7 +57,8 @@ struct CallOptions {
   std::string min_revision;   // coppice-min-revision
   std::string token;
   bool has_leader = false;
-  Micros timeout = 0;  // grpc-timeout, by the client's clock; 0: none
+  bool in_keys = false;  // at the listener with kKeysNamespace
+  Micros timeout = 0;    // grpc-timeout, by the client's clock; 0: none
 };
 
 // The client's end of a call, unary or streaming. Destroying it cancels the call: no event follows.
@@ -98,8 +99,10 @@ enum class Phase : std::uint8_t {
   kSettling,  // clients begin nothing new; what is pending must end, watchers must catch up
 };
 
-// In runs with a lasting phase, each node has a second listener with this namespace.
-constexpr std::string_view kNamespace = "a/";
+// In runs with a lasting phase, each node has a further listener with each of these namespaces.
+constexpr std::string_view kNamespace = "a/";      // for the patient clients
+constexpr std::string_view kKeysNamespace = "k/";  // has all keys that RequestDraw writes
+constexpr std::uint16_t kKeysPort = 2382;
 
 constexpr int kBcryptCost = 4;  // the lowest, about 1 ms
 
@@ -134,6 +137,7 @@ struct WorkloadOptions {
   int stalled_watchers = 0;
   int lease_holders = 2;    // the first of the clients
   int lock_contenders = 0;  // likewise
+  bool namespaces = false;  // the nodes have the listener with kKeysNamespace
   AuthOptions auth;
   ReadLeaseOptions read_leases;
   // What `--shrink` left out: operations whose number is not below this are not begun.

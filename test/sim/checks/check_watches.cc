@@ -316,7 +316,10 @@ void StreamChecker::CheckCompacted(Watcher& watcher, const WatchReply& reply) {
   const bool from_here = watcher.spec->start != 0 && here.revision > anywhere.revision;
   const auto& compacted = from_here ? here : anywhere;
   if (watcher.start >= compacted.revision || !Changed(watcher, compacted.revision)) {
-    if (watcher.start < compacted.revision) coverage_.Add("events-after-a-compacted-start");
+    if (watcher.start < compacted.revision) {
+      coverage_.Add("events-after-a-compacted-start");
+      coverage_.Add("quiet-watches-in-a-namespace", stream_.in_namespace ? 1 : 0);
+    }
     for (const WatchEvent& event : reply.events) {
       if (!event.prev || event.kv.mod > compacted.revision) continue;
       return Fail("W6", watcher, reply,

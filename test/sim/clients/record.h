@@ -145,6 +145,7 @@ struct StreamRecord {
   Consistency consistency;
   bool by_default = false;  // it sent no coppice-consistency
   bool in_session = false;
+  bool in_namespace = false;           // its ranges and events are recorded with their full keys
   const LoginRecord* login = nullptr;  // as in OpRecord
   Status status;                       // if the call ended with one
   Time opened = 0;

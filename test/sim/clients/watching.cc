@@ -21,11 +21,13 @@ constexpr int kWatchesBeside = 3;
 constexpr int kLossesForLogin = 4;  // makes the pause long enough for one
 constexpr std::int64_t kNoId = -1;
 
-Kv ToKv(const mvccpb::KeyValue& in) {
-  return {in.key(), in.value(), in.create_revision(), in.mod_revision(), in.version(), in.lease()};
+Kv ToKv(const mvccpb::KeyValue& in, const std::string& prefix) {
+  return {prefix + in.key(), in.value(),   in.create_revision(),
+          in.mod_revision(), in.version(), in.lease()};
 }
 
-bool Parse(std::string_view bytes, WatchReply& out, std::uint64_t& cluster) {
+bool Parse(std::string_view bytes, const std::string& prefix, WatchReply& out,
+           std::uint64_t& cluster) {
   etcdserverpb::WatchResponse in;
   if (!in.ParseFromArray(bytes.data(), static_cast<int>(bytes.size()))) return false;
   cluster = in.header().cluster_id();
@@ -39,22 +41,32 @@ bool Parse(std::string_view bytes, WatchReply& out, std::uint64_t& cluster) {
   for (const mvccpb::Event& event : in.events()) {
     WatchEvent& made = out.events.emplace_back();
     made.is_delete = event.type() == mvccpb::Event::DELETE;
-    made.kv = ToKv(event.kv());
-    if (event.has_prev_kv()) made.prev = ToKv(event.prev_kv());
+    made.kv = ToKv(event.kv(), prefix);
+    if (event.has_prev_kv()) made.prev = ToKv(event.prev_kv(), prefix);
   }
   return true;
 }
 
-std::string RangeEndOf(const mvcc::KeyRange& range) {
-  if (range.unbounded) return std::string(1, '\0');
-  return range.SingleKey() ? std::string() : range.end;
+// The part of a range that a client can watch in the namespace `prefix`.
+mvcc::KeyRange Inside(mvcc::KeyRange range, const std::string& prefix) {
+  if (prefix.empty() || range.SingleKey()) return range;
+  std::string end = prefix;
+  ++end.back();
+  return mvcc::KeyRange::FromWire(std::max(range.begin, prefix + '\0'), end);
+}
+
+std::string RangeEndOf(const mvcc::KeyRange& range, const std::string& prefix) {
+  if (range.SingleKey()) return {};
+  return range.unbounded || !prefix.empty() ? std::string(1, '\0') : range.end;
 }
 
 }  // namespace
 
 WatchLoop::WatchLoop(ClientWorld& world, Shared& shared, Session& session, RequestDraw& draw,
                      std::optional<Place> place)
-    : world_(world), shared_(shared), session_(session), draw_(draw), place_(place) {}
+    : world_(world), shared_(shared), session_(session), draw_(draw), place_(place) {
+  if (shared.options.namespaces && !place && world.rng().Chance(0.4)) namespace_ = kKeysNamespace;
+}
 
 void WatchLoop::Start() {
   world_.After(world_.rng().Between(0, kSecond), [this] { Open(); });
@@ -79,6 +91,7 @@ void WatchLoop::Open() {
   CallOptions options;
   draw_.DrawStream({session_.highest, session_.cluster_id, session_.in_session, false}, options,
                    *record);
+  options.in_keys = record->in_namespace = !namespace_.empty();
   auto endpoint = static_cast<int>(world_.rng().Below(world_.endpoints().size()));
   if (session_.prefers_proxies && world_.rng().Chance(0.6))
     endpoint = AnyProxy(world_, world_.rng());
@@ -107,8 +120,8 @@ void WatchLoop::SendCreate(Watch& watch) {
   unanswered_.push_back(&watch);
   etcdserverpb::WatchRequest request;
   auto& create = *request.mutable_create_request();
-  create.set_key(watch.spec.range.begin);
-  create.set_range_end(RangeEndOf(watch.spec.range));
+  create.set_key(watch.spec.range.begin.substr(namespace_.size()));
+  create.set_range_end(RangeEndOf(watch.spec.range, namespace_));
   create.set_start_revision(watch.spec.start);
   create.set_progress_notify(watch.spec.progress_notify);
   create.set_prev_kv(watch.spec.prev_kv);
@@ -153,7 +166,7 @@ void WatchLoop::OnMessage(std::string_view message) {
   std::uint64_t cluster = 0;
   reply.at = world_.TrueNow();
   shared_.Mix(message);
-  if (!Parse(message, reply, cluster)) return;
+  if (!Parse(message, namespace_, reply, cluster)) return;
   losses_ = 0;
   session_.Saw(cluster, reply.header, false);
   shared_.Saw(reply.header);
@@ -250,6 +263,7 @@ void WatchLoop::AddWatch() {
   auto watch = std::make_unique<Watch>();
   watch->spec = draw_.DrawWatch(
       {session_.highest, session_.cluster_id, session_.in_session, session_.own_write});
+  watch->spec.range = Inside(watch->spec.range, namespace_);
   watches_.push_back(std::move(watch));
 }
 

@@ -73,7 +73,8 @@ class WatchLoop final : private CallEvents {
   Session& session_;
   RequestDraw& draw_;
   const std::optional<Place> place_;
-  bool placed_ = false;  // it was opened there
+  bool placed_ = false;    // it was opened there
+  std::string namespace_;  // of the listeners that it uses; empty: none
   std::unique_ptr<Call> call_;
   StreamRecord* record_ = nullptr;  // the history's; null while no stream is open
   std::vector<std::unique_ptr<Watch>> watches_;
