@@ -49,6 +49,7 @@ class EtcdFile::Pass {
   Status Step(std::size_t bytes) {
     int left = kRowsPerLook;
     bool more = false;
+    std::string key_buffer;
     std::string buffer;
     Status damage = OkStatus();
     const auto add = [&](std::string_view key, std::string_view value) {
@@ -58,14 +59,14 @@ class EtcdFile::Pass {
         return false;
       }
       mvcc::RowId id;
-      mvcc::RecordPtr record;
-      if (mvcc::ParseRowKey(key, id)) record = mvcc::ParseRow(id, value);
-      if (record == nullptr) {
+      mvcc::RecordView record;
+      if (!mvcc::ParseRowKey(key, id) || !mvcc::ViewRow(id, value, record)) {
         damage = MakeStatus(StatusCode::kDataLoss, "a row of the store is malformed");
         return false;
       }
       last_ = id.main;
-      bolt_.Put(mvcc::EtcdKey(id, record->tombstone()), mvcc::EtcdValue(*record, buffer));
+      key_buffer = mvcc::EtcdKey(id, record.tombstone, std::move(key_buffer));
+      bolt_.Put(key_buffer, mvcc::EtcdValue(record, buffer));
       return true;
     };
     COPPICE_RETURN_IF_ERROR(rows_.Scan(Family::kRev, from_, "", add));

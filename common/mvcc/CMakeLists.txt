@@ -12,6 +12,7 @@ coppice_library(mvcc
     hash.cc
     hash_memory.cc
     history.cc
+    kvs_builder.cc
     large_batch.cc
     lease_index.cc
     memory_engine.cc
@@ -115,6 +116,7 @@ coppice_test(mvcc_test
     hash_test.cc
     long_read_test.cc
     memory_use_test.cc
+    old_revision_test.cc
     read_failure_test.cc
     ring_test.cc
     rows_test.cc

@@ -90,16 +90,25 @@ class Hashing {
  private:
   bool Add(std::string_view key, std::string_view value, Effort* effort) {
     RowId id;
-    RecordPtr record = ParseRowKey(key, id) ? ParseRow(id, value) : nullptr;
-    if (record == nullptr) {
+    RecordView record;
+    if (!ParseRowKey(key, id) || !ViewRow(id, value, record)) {
       error_ = Error::kDamaged;
       return false;
     }
-    if (!any_shown_ || id.main <= out_.compact_revision) lookups_.push_back(record->key());
-    group_.push_back(std::move(record));
-    group_bytes_ += value.size();
-    if (lookups_.empty() || group_.size() == kHashGroupRows || group_bytes_ >= kHashGroupBytes) {
+    const bool looks_up = !any_shown_ || id.main <= out_.compact_revision;
+    const bool groups = looks_up && value.size() <= kHashGroupBytes;
+    if (!groups || group_.size() == kHashGroupRows ||
+        group_bytes_.size() + value.size() > kHashGroupBytes) {
       AddGroup();
+    }
+    if (groups) {
+      group_bytes_.reserve(kHashGroupBytes);  // once, so that the views stay valid
+      const std::size_t offset = group_bytes_.size();
+      ViewRow(id, std::string_view(group_bytes_.append(value)).substr(offset),
+              group_.emplace_back());
+      lookups_.push_back(group_.back().fields.key);
+    } else if (!lost_) {
+      Add(record);
     }
     const auto steps = kRowSteps + static_cast<std::int64_t>(value.size() / 1024);
     return !lost_ && (effort == nullptr || effort->Spend(steps));
@@ -107,22 +116,23 @@ class Hashing {
 
   // Rows are in revision order, so each lookup misses the CPU cache. A group's misses overlap.
   void AddGroup() {
-    if (!lookups_.empty()) {
+    if (group_.empty()) return;
+    {
       const ViewTable::Guest guest = store_.Visit();
       const ReadView& view = held_ != nullptr ? *held_ : guest.view();
       // Like a put, a lookup needs the key's older versions and not its value.
       WarmForPut(*static_cast<const Inner*>(view.root), lookups_);
     }
-    for (const RecordPtr& record : group_) {
-      if (!lost_) Add(*record);
+    for (const RecordView& record : group_) {
+      if (!lost_) Add(record);
     }
     lookups_.clear();
     group_.clear();
-    group_bytes_ = 0;
+    group_bytes_.clear();
   }
 
-  void Add(const Record& record) {
-    const bool compacted = record.mod_revision() <= out_.compact_revision;
+  void Add(const RecordView& record) {
+    const bool compacted = record.fields.id.main <= out_.compact_revision;
     bool counts = !compacted;
     if (compacted || !any_shown_) {
       const std::optional<bool> shown = IsShown(record, out_.revision);
@@ -138,22 +148,21 @@ class Hashing {
       is_left = left.value_or(false);
     }
     if (!counts && !is_left) return;
-    const std::string key = EtcdKey(record.id(), record.tombstone());
-    std::string buffer;
-    const std::string_view value = EtcdValue(record, buffer);
-    if (counts) shown_ = HashRow(shown_, key, value);
-    if (is_left) left_ = HashRow(*left_, key, value);
+    key_ = EtcdKey(record.fields.id, record.tombstone, std::move(key_));
+    const std::string_view value = EtcdValue(record, value_);
+    if (counts) shown_ = HashRow(shown_, key_, value);
+    if (is_left) left_ = HashRow(*left_, key_, value);
   }
 
   // Whether it is what a Range at that revision returns for its key; nothing if that is forgotten.
-  std::optional<bool> IsShown(const Record& record, Revision at) const {
+  std::optional<bool> IsShown(const RecordView& record, Revision at) const {
     const ViewTable::Guest guest = store_.Visit();
     const ReadView& view = held_ != nullptr ? *held_ : guest.view();
     if (view.compact_revision > at && !uncollected_) return std::nullopt;
-    const Slot* const slot = Find(*static_cast<const Inner*>(view.root), record.key());
+    const Slot* const slot = Find(*static_cast<const Inner*>(view.root), record.fields.key);
     if (slot == nullptr) return false;
     const Version version = VersionAt(*slot, at);
-    return version.exists && version.id == record.id();
+    return version.exists && version.id == record.fields.id;
   }
 
   const StoreState& store_;
@@ -162,9 +171,11 @@ class Hashing {
   bool uncollected_ = false;  // the index still has what the compaction released
   ViewPtr held_;              // null: the newest view is asked
   HistoryHash out_;
-  std::vector<RecordPtr> group_;           // read, but not hashed yet
+  std::vector<RecordView> group_;          // read, but not hashed yet
   std::vector<std::string_view> lookups_;  // keys in group_
-  std::size_t group_bytes_ = 0;
+  std::string group_bytes_;                // that group_ points to
+  std::string key_;                        // buffers for the row that is hashed
+  std::string value_;
   std::uint32_t shown_ = Crc32c(0, "key");
   std::optional<std::uint32_t> left_ = shown_;  // nothing once it is not needed, or forgotten
   bool any_shown_ = false;  // until it is, every row costs a lookup in the index

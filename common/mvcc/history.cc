@@ -70,9 +70,30 @@ void SetPrev(EventBatch& batch, Event& event, RecordPtr prev) {
   event.prev = std::move(prev);
 }
 
+// SupersededPrevs gathers the predecessors that are in the engine only, to read them together.
+class SupersededPrevs {
+ public:
+  void Add(EventBatch& batch, Event& event, const Version& prev) {
+    batch.bytes += sizeof(Record) + sizeof(Revision) + prev.superseded_size;  // its footprint
+    rows_.push_back({prev.id, events_.size()});
+    events_.push_back(&event);
+  }
+  void Read(const ReadState& state) {
+    state.rows.GetMany(rows_, nullptr, [this](std::size_t at, const RecordView& row) {
+      events_[at]->prev = Record::Parse(row.encoded, row.fields.id, row.tombstone);
+      return true;
+    });
+  }
+
+ private:
+  std::vector<WantedRow> rows_;
+  std::vector<Event*> events_;
+};
+
 // Where the predecessors of one revision are too much to be in memory together, as after a large
 // delete, the last ones come without their values.
-void AddPredecessors(const ReadState& state, EventBatch& batch, const HistoryLimit& limit) {
+void AddPredecessors(const ReadState& state, EventBatch& batch, const HistoryLimit& limit,
+                     SupersededPrevs& superseded) {
   if (MayBeErased(state, batch)) return;
   const std::size_t rows_bytes = batch.bytes;
   for (Event& event : batch.events) {
@@ -88,6 +109,10 @@ void AddPredecessors(const ReadState& state, EventBatch& batch, const HistoryLim
     if (!before.exists) continue;
     const bool full = Exceeds(batch.bytes - rows_bytes, limit);
     if (full && limit.exceeded != nullptr) return;
+    if (!full && before.record == nullptr) {
+      superseded.Add(batch, event, before);
+      continue;
+    }
     RecordPtr loaded;
     const Record* const prev = Fetch(state, before, loaded);
     if (full && prev->has_value()) {
@@ -102,17 +127,17 @@ void AddPredecessors(const ReadState& state, EventBatch& batch, const HistoryLim
 // these.
 Revision AddPredecessors(const ReadState& state, std::vector<std::shared_ptr<EventBatch>>& batches,
                          const HistoryLimit& limit) {
-  std::size_t bytes = 0;
-  for (std::size_t i = 0; i < batches.size(); ++i) {
-    if (bytes >= limit.step) {
-      const Revision left_out = batches[i]->revision;
-      batches.resize(i);
-      return left_out;
-    }
-    AddPredecessors(state, *batches[i], limit);
-    bytes += batches[i]->bytes;
+  SupersededPrevs superseded;
+  std::size_t kept = 0;
+  for (std::size_t bytes = 0; kept < batches.size() && bytes < limit.step; ++kept) {
+    AddPredecessors(state, *batches[kept], limit, superseded);
+    bytes += batches[kept]->bytes;
   }
-  return std::numeric_limits<Revision>::max();
+  superseded.Read(state);
+  if (kept == batches.size()) return std::numeric_limits<Revision>::max();
+  const Revision left_out = batches[kept]->revision;
+  batches.resize(kept);
+  return left_out;
 }
 
 std::shared_ptr<EventBatch> WithPredecessors(const ReadState& state, const EventBatch& batch,

@@ -46,10 +46,11 @@ class Comparison {
   void Run(int operations) {
     while (operations > 0 && !::testing::Test::HasFatalFailure()) {
       operations -= ApplyBatch();
-      CompareRead();
+      CompareRead(generator_.NextRange(model_.revision(), model_.compact_revision()));
       if (rng().Chance(0.3)) harness_.store().upkeep().CollectGarbage();
       CompareLastChange(harness_.store());
       if (rng().Chance(0.05)) CompareCursor();
+      if (rng().Chance(0.05)) CompareOldList();
       if (rng().Chance(0.05)) CompareRing();
       if (rng().Chance(0.02)) CompareHistory();
       if (rng().Chance(0.01)) {
@@ -134,8 +135,15 @@ class Comparison {
     ASSERT_EQ(keys, expected);
   }
 
-  void CompareRead() {
-    const RangeOp op = generator_.NextRange(model_.revision(), model_.compact_revision());
+  // It has many superseded versions, some of them close enough together for a scan.
+  void CompareOldList() {
+    CompareRead({.range = testing::All(),
+                 .limit = rng().Chance(0.5) ? rng().Between(1, 200) : 0,
+                 .revision = AnyRevision(),
+                 .keys_only = rng().Chance(0.3)});
+  }
+
+  void CompareRead(const RangeOp& op) {
     RangeResult expected;
     RangeResult actual;
     const Error error = model_.Range(op, expected);

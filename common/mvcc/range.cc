@@ -3,6 +3,7 @@
 #include <utility>
 #include <vector>
 
+#include "common/mvcc/kvs_builder.h"
 #include "common/mvcc/reader.h"
 
 namespace coppice::mvcc {
@@ -45,6 +46,7 @@ Iterator CandidatesOf(const ReadState& state, const RangeOp& op, Revision revisi
 }
 
 void ReadInOrder(const ReadState& state, const RangeOp& op, Revision revision, RangeResult& out) {
+  KvsBuilder rest(state, op.keys_only, out.kvs);  // from the first superseded version on
   Iterator it = CandidatesOf(state, op, revision);
   for (it.Seek(op.range.begin); it.valid() && !Beyond(op.range, it.key()); it.Next()) {
     if (!state.Spend(1)) return;
@@ -53,11 +55,13 @@ void ReadInOrder(const ReadState& state, const RangeOp& op, Revision revision, R
     if (op.limit > 0 && out.count >= op.limit) {
       out.more = true;
       out.count = CountRange(state, op.range, revision);
-      return;
+      break;
     }
-    if (!Emit(state, op, version, out)) return;
+    const bool direct = version.record != nullptr && rest.empty();
+    if (!(direct ? Emit(state, op, version, out) : rest.Add(it.slot(), version))) return;
     ++out.count;
   }
+  if (!rest.empty()) rest.Flush();
 }
 
 bool Less(SortTarget target, const Record& a, const Record& b) {

@@ -25,7 +25,8 @@ Version VersionBefore(const Slot& slot, RowId id) {
                        [](const Superseded& version, RowId at) { return version.id() < at; });
   if (after == items.begin()) return {};
   const Superseded& found = *std::prev(after);
-  return {nullptr, found.id(), !found.tombstone()};
+  return {nullptr, found.id(), !found.tombstone(),
+          static_cast<std::uint32_t>(found.encoded_size())};
 }
 
 namespace {
@@ -105,6 +106,7 @@ std::int64_t CountRange(const ReadState& state, const KeyRange& range, Revision 
   for (it.Seek(range.begin); it.valid() && state.Spend(1); it.Next()) {
     if (it.slot().record->mod_revision() <= revision) continue;
     if (Beyond(range, it.key())) break;
+    if (it.live() && it.slot().record->create_revision() <= revision) continue;  // only updated
     count += (VersionAt(it.slot(), revision).exists ? 1 : 0) - (it.live() ? 1 : 0);
   }
   return count;

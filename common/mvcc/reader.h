@@ -30,7 +30,8 @@ struct ReadState {
 struct Version {
   const Record* record = nullptr;  // the newest, maybe a head; null: superseded, read it by `id`
   RowId id;
-  bool exists = false;  // false: never written until then, or deleted
+  bool exists = false;                // false: never written until then, or deleted
+  std::uint32_t superseded_size = 0;  // encoded, if there is no `record`
 };
 Version VersionAt(const Slot& slot, Revision revision);
 // The version just before `id`.

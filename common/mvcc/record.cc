@@ -6,6 +6,7 @@
 #include "common/base/check.h"
 #include "common/base/coding.h"
 #include "common/base/flatten.h"
+#include "common/mvcc/record_view.h"
 
 namespace coppice::mvcc {
 namespace {
@@ -175,15 +176,22 @@ RecordPtr Record::MakeTombstone(std::string_view key, RowId id) {
   return Make({.key = key, .value = {}, .id = id});
 }
 
+COPPICE_FLATTEN bool ViewRecord(std::string_view encoded, RowId id, bool tombstone,
+                                RecordView& out) {
+  out = {.fields = {}, .encoded = encoded, .encoded_without_value = {}, .tombstone = tombstone};
+  for (std::string_view in = encoded; !in.empty();) {
+    if (!TakeField(in, out.fields)) return false;
+  }
+  out.fields.id.sub = id.sub;
+  out.encoded_without_value = encoded.substr(0, encoded.size() - BytesSize(out.fields.value));
+  return out.fields.id.main == id.main && tombstone == (out.fields.version == 0);
+}
+
 // It comes from the engine: whether anybody reads it will show.
 COPPICE_FLATTEN RecordPtr Record::Parse(std::string_view encoded, RowId id, bool tombstone) {
-  Fields fields;
-  for (std::string_view in = encoded; !in.empty();) {
-    if (!TakeField(in, fields)) return nullptr;
-  }
-  if (fields.id.main != id.main || tombstone != (fields.version == 0)) return nullptr;
-  fields.id.sub = id.sub;
-  Record* record = Allocate(fields, encoded.size() - BytesSize(fields.value));
+  RecordView view;
+  if (!ViewRecord(encoded, id, tombstone, view)) return nullptr;
+  Record* record = Allocate(view.fields, view.encoded_without_value.size());
   std::memcpy(record->bytes(), encoded.data(), encoded.size());
   record->used_ = false;
   return RecordPtr::Adopt(record);

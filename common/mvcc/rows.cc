@@ -28,6 +28,86 @@ void LogFailure(RowId id, const Status& status) {
               id.main, id.sub, MessageOf(status), count);
 }
 
+bool HasRowType(std::string_view value, RowType type) {
+  return value.starts_with(static_cast<char>(type));
+}
+
+Status MalformedRow() {
+  return MakeStatus(StatusCode::kDataLoss, "it is malformed");
+}
+
+// The least number of rows from `a` to `b`, if none was erased.
+std::int64_t RowDistance(RowId a, RowId b) {
+  return a.main == b.main ? b.sub - a.sub : b.main - a.main + b.sub;
+}
+
+// ManyRows holds the rows that GetMany has yet to visit, and scans where that pays. IDs do not tell
+// how many rows a revision has, nor how large they are. So it keeps a balance of what scans have
+// saved and wasted, and starts none while that is negative. The unit is one step of a scan.
+class ManyRows {
+ public:
+  ManyRows(std::span<const WantedRow> rows, Effort* effort, const RowSource::Visit& visit)
+      : rows_(rows), effort_(effort), visit_(visit) {}
+
+  bool done() const { return rows_.empty() || over_; }
+  bool over() const { return over_; }
+  RowId next() const { return rows_.front().id; }
+
+  // Visits the next row. False if `value` is not that row.
+  bool Take(std::string_view value) {
+    RecordView row;
+    if (!ViewRow(next(), value, row) || !visit_(rows_.front().place, row)) return false;
+    rows_ = rows_.subspan(1);
+    balance_ = std::min(balance_ + 1, kBalanceMax);  // so that scans are tried again in time
+    Spend(kGetCost, value);
+    return true;
+  }
+
+  // Whatever makes a scan end early, an error too, leaves the next row to a Get.
+  void ScanIfDense(const KvEngine& engine) {
+    if (balance_ < 0 || rows_.size() < kRunMin) return;
+    std::int64_t distance = 0;
+    for (std::size_t i = 1; i < kRunMin; ++i) distance += RowDistance(rows_[i - 1].id, rows_[i].id);
+    if (distance > kRunDistanceMax) return;
+    balance_ -= kSeekCost;
+    (void)engine.Scan(KvEngine::Family::kRev, RowKey(next()), "",
+                      [this](auto key, auto value) { return Pass(key, value); });
+  }
+
+ private:
+  static constexpr std::int64_t kGetCost = 8;
+  static constexpr std::int64_t kSeekCost = 32;
+  static constexpr std::int64_t kBalanceMax = 256;
+  static constexpr std::size_t kStepBytes = 1024;  // cost as much as a step
+  // A scan starts at this many rows within that distance, and ends before a larger gap.
+  static constexpr std::size_t kRunMin = 8;
+  static constexpr std::int64_t kRunDistanceMax = 32;
+  static constexpr std::int64_t kGapMax = 32;
+
+  bool Pass(std::string_view key, std::string_view value) {
+    RowId id;
+    if (!ParseRowKey(key, id) || id > next()) return false;
+    if (id < next()) balance_ -= Spend(1, value);
+    while (!done() && id == next()) {
+      if (!Take(value)) return false;
+      balance_ += kGetCost - 2;
+    }
+    return !done() && balance_ > -kBalanceMax / 4 && RowDistance(id, next()) <= kGapMax;
+  }
+
+  std::int64_t Spend(std::int64_t steps, std::string_view value) {
+    steps += static_cast<std::int64_t>(value.size() / kStepBytes);
+    over_ = effort_ != nullptr && !effort_->Spend(steps);
+    return steps;
+  }
+
+  std::span<const WantedRow> rows_;
+  Effort* const effort_;
+  const RowSource::Visit& visit_;
+  std::int64_t balance_ = 0;
+  bool over_ = false;
+};
+
 }  // namespace
 
 std::string RowKey(RowId id) {
@@ -53,10 +133,15 @@ std::string RowValue(const Record& record, std::string buffer) {
 }
 
 RecordPtr ParseRow(RowId id, std::string_view value) {
-  if (value.empty()) return nullptr;
-  const auto type = static_cast<RowType>(value[0]);
-  if (type != RowType::kPut && type != RowType::kTombstone) return nullptr;
-  return Record::Parse(value.substr(1), id, type == RowType::kTombstone);
+  const bool tombstone = HasRowType(value, RowType::kTombstone);
+  if (!tombstone && !HasRowType(value, RowType::kPut)) return nullptr;
+  return Record::Parse(value.substr(1), id, tombstone);
+}
+
+bool ViewRow(RowId id, std::string_view value, RecordView& out) {
+  const bool tombstone = HasRowType(value, RowType::kTombstone);
+  return (tombstone || HasRowType(value, RowType::kPut)) &&
+         ViewRecord(value.substr(1), id, tombstone, out);
 }
 
 KvEngine::Write RowWrite(const Record& record, std::string buffer) {
@@ -97,31 +182,50 @@ ReadFailure::~ReadFailure() {
 }
 
 RecordPtr RowSource::Get(RowId id) const {
-  StatusOr<RecordPtr> record = Read(id);
-  if (record.ok()) return *std::move(record);
-  LogFailure(id, record.status());
-  COPPICE_CHECK(current_failure != nullptr, "a version that is not compacted can be read");
-  if (current_failure->status_.ok()) current_failure->status_ = record.status();
+  std::string buffer;
+  const StatusOr<std::string_view> value = Read(id, buffer);
+  if (RecordPtr record = value.ok() ? ParseRow(id, *value) : nullptr) return record;
+  Fail(id, value.ok() ? MalformedRow() : value.status());
   return Record::MakeTombstone("", id);
 }
 
-StatusOr<RecordPtr> RowSource::Read(RowId id) const {
+bool RowSource::GetMany(std::span<WantedRow> rows, Effort* effort, const Visit& visit) const {
+  const auto earlier = [](const WantedRow& a, const WantedRow& b) { return a.id < b.id; };
+  if (!std::is_sorted(rows.begin(), rows.end(), earlier))
+    std::sort(rows.begin(), rows.end(), earlier);
+  ManyRows many(rows, effort, visit);
+  std::string buffer;
+  while (!many.done()) {
+    many.ScanIfDense(*engine_);
+    if (many.done()) break;
+    const StatusOr<std::string_view> value = Read(many.next(), buffer);
+    if (value.ok() && many.Take(*value)) continue;
+    Fail(many.next(), value.ok() ? MalformedRow() : value.status());
+    return false;
+  }
+  return !many.over();
+}
+
+void RowSource::Fail(RowId id, const Status& status) {
+  LogFailure(id, status);
+  COPPICE_CHECK(current_failure != nullptr, "a version that is not compacted can be read");
+  if (current_failure->status_.ok()) current_failure->status_ = status;
+}
+
+StatusOr<std::string_view> RowSource::Read(RowId id, std::string& buffer) const {
   const std::string key = RowKey(id);
   if (pending_ != nullptr) {
     const auto at =
         std::lower_bound(pending_->begin(), pending_->end(), key,
                          [](const auto& write, const auto& k) { return write.key < k; });
-    if (at != pending_->end() && at->key == key) return ParseRow(id, at->value);
+    if (at != pending_->end() && at->key == key) return std::string_view(at->value);
   }
-  std::string value;
-  const Status status = engine_->Get(KvEngine::Family::kRev, key, value);
+  const Status status = engine_->Get(KvEngine::Family::kRev, key, buffer);
   if (status.code() == StatusCode::kNotFound) {
     return MakeStatus(StatusCode::kDataLoss, "it is missing from the store");
   }
   COPPICE_RETURN_IF_ERROR(status);
-  RecordPtr record = ParseRow(id, value);
-  if (record == nullptr) return MakeStatus(StatusCode::kDataLoss, "it is malformed");
-  return record;
+  return std::string_view(buffer);
 }
 
 }  // namespace coppice::mvcc

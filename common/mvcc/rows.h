@@ -1,10 +1,14 @@
 #pragma once
 
+#include <functional>
+#include <span>
 #include <string>
 #include <string_view>
 #include <vector>
 
+#include "common/mvcc/effort.h"
 #include "common/mvcc/record.h"
+#include "common/mvcc/record_view.h"
 #include "common/mvcc/store.h"
 
 namespace coppice::mvcc {
@@ -19,6 +23,8 @@ bool ParseRowKey(std::string_view key, RowId& id);
 std::string RowValue(const Record& record, std::string buffer = {});
 // Null if malformed.
 RecordPtr ParseRow(RowId id, std::string_view value);
+// False if malformed.
+bool ViewRow(RowId id, std::string_view value, RecordView& out);
 KvEngine::Write RowWrite(const Record& record, std::string buffer = {});
 
 // RowBuffers keeps the memory of a batch's small rows for the next batch. Thread: the writer.
@@ -58,6 +64,11 @@ class ReadFailure {
   Status status_;
 };
 
+struct WantedRow {
+  RowId id;
+  std::size_t place = 0;  // the caller's name for it
+};
+
 // Where superseded versions are read from: the engine, and before it the rows that the running
 // batch has not handed to it yet.
 class RowSource {
@@ -70,8 +81,17 @@ class RowSource {
   // without one the process ends rather than serve a wrong state.
   RecordPtr Get(RowId id) const;
 
+  // Returns false if the row is not what the index says of it, which counts as damage.
+  using Visit = std::function<bool(std::size_t place, const RecordView& row)>;
+  // Sorts `rows` by ID and visits each. Rows that lie close together are read by a scan, at a
+  // fraction of the cost of a Get each. Returns false, without visiting the rest, once `effort` is
+  // over or a row has failed as in Get. `effort` may be null.
+  bool GetMany(std::span<WantedRow> rows, Effort* effort, const Visit& visit) const;
+
  private:
-  StatusOr<RecordPtr> Read(RowId id) const;
+  // The result may point to `buffer`.
+  StatusOr<std::string_view> Read(RowId id, std::string& buffer) const;
+  static void Fail(RowId id, const Status& status);
 
   const KvEngine* engine_;
   const std::vector<KvEngine::Write>* pending_;  // ascending
