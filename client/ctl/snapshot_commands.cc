@@ -314,7 +314,8 @@ class RestoreCommand final : public Command {
     if (!file.ok()) return Named(path, file.status());
     io::PosixDisk disk;
     const process::Storage storage{
-        &disk, [](const std::string& at) { return mvcc::OpenRocksDb(at); }, mvcc::RemoveRocksDb};
+        &disk, [](const std::string& at) { return mvcc::OpenRocksDb(at, {.bulk_load = true}); },
+        mvcc::RemoveRocksDb};
     EtcdReader::FillOptions fill{bump_, without_auth_};
     fill.warn = [&bar](const std::string& text) {
       bar.Clear();

@@ -19,6 +19,10 @@ Status Damaged(std::string_view what) {
   return MakeStatus(StatusCode::kDataLoss, fmt::format("the database is damaged: {}", what));
 }
 
+Status BadPage(std::uint64_t number) {
+  return Damaged(fmt::format("page {} does not read as one", number));
+}
+
 struct Meta {
   std::uint64_t page_bytes = 0;
   std::uint64_t root = 0;
@@ -68,15 +72,14 @@ class BoltReader::Walk {
 
   // `page` holds its header and all that is on it. `number` is for errors.
   Status Items(std::string_view page, std::uint64_t number, int depth) {
-    const Status bad = Damaged(fmt::format("page {} does not read as one", number));
     const std::uint16_t kind = GetLe<std::uint16_t>(page.data() + 8);
     const std::size_t count = GetLe<std::uint16_t>(page.data() + 10);
-    if (kind != kBranchPage && kind != kLeafPage) return bad;
-    if (kPageHeaderBytes + count * kElementBytes > page.size()) return bad;
+    if (kind != kBranchPage && kind != kLeafPage) return BadPage(number);
+    if (kPageHeaderBytes + count * kElementBytes > page.size()) return BadPage(number);
     for (std::size_t i = 0; i < count; ++i) {
       const std::string_view element = page.substr(kPageHeaderBytes + i * kElementBytes);
       if (kind == kLeafPage) {
-        COPPICE_RETURN_IF_ERROR(Leaf(element, bad));
+        COPPICE_RETURN_IF_ERROR(Leaf(element, number));
       } else if (i + 1 == count || !BeginsByFrom(element.substr(kElementBytes))) {
         COPPICE_RETURN_IF_ERROR(Page(GetLe<std::uint64_t>(element.data() + 8), depth + 1));
       }
@@ -95,14 +98,14 @@ class BoltReader::Walk {
   }
 
   // `element` and all that follows it on its page.
-  Status Leaf(std::string_view element, const Status& bad) {
+  Status Leaf(std::string_view element, std::uint64_t number) {
     const std::uint32_t flags = GetLe<std::uint32_t>(element.data());
     const std::uint64_t distance = GetLe<std::uint32_t>(element.data() + 4);
     const std::uint64_t key_size = GetLe<std::uint32_t>(element.data() + 8);
     const std::uint64_t value_size = GetLe<std::uint32_t>(element.data() + 12);
-    if (key_size == 0 || distance + key_size + value_size > element.size()) return bad;
+    if (key_size == 0 || distance + key_size + value_size > element.size()) return BadPage(number);
     const std::string_view key = element.substr(distance, key_size);
-    if (key <= last_) return bad;
+    if (key <= last_) return BadPage(number);
     last_ = key;
     if (key < from_) return OkStatus();
     return visit_(key, element.substr(distance + key_size, value_size), flags == kBucketItem);

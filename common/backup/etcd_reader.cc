@@ -31,7 +31,7 @@ constexpr std::size_t kSectorBytes = 512;
 constexpr int kMinorKnown = 7;
 constexpr int kAuthStoreFormat = kAuthVersion - 1;  // see mvcc::kFormatVersionMax
 constexpr int kReadLeasesStoreFormat = kReadLeasesVersion - 1;
-constexpr std::size_t kBatchBytes = 4U << 20;
+constexpr std::size_t kBatchBytes = 64U << 10;  // stays in the CPU's cache
 
 Status BadRow(Revision revision) {
   return MakeStatus(StatusCode::kDataLoss,
@@ -55,8 +55,10 @@ class Filler {
   Status Add(mvcc::KvEngine::Write write) {
     bytes_ += write.key.size() + write.value.size();
     writes_.push_back(std::move(write));
-    return bytes_ < kBatchBytes ? OkStatus() : Apply();
+    const bool full = bytes_ >= kBatchBytes || writes_.size() == mvcc::RowBuffers::kCountMax;
+    return full ? Apply() : OkStatus();
   }
+  Status AddRow(const mvcc::Record& record) { return Add(mvcc::RowWrite(record, buffers_.Take())); }
   Status AddMeta(std::string_view key, std::string value) {
     return Add({Family::kMeta, std::string(key), std::move(value)});
   }
@@ -72,7 +74,8 @@ class Filler {
       COPPICE_RETURN_IF_ERROR(engine_.Flush());
       status = engine_.Apply(writes_);
     }
-    writes_.clear();
+    buffers_.Recycle(std::exchange(writes_, {}));
+    writes_.reserve(mvcc::RowBuffers::kCountMax);
     bytes_ = 0;
     return status;
   }
@@ -80,6 +83,7 @@ class Filler {
   mvcc::KvEngine& engine_;
   std::vector<mvcc::KvEngine::Write> writes_;
   std::size_t bytes_ = 0;
+  mvcc::RowBuffers buffers_;
 };
 
 Status FillKeys(const BoltReader& bolt, const EtcdReader::FillOptions& options, Filler& filler,
@@ -92,6 +96,7 @@ Status FillKeys(const BoltReader& bolt, const EtcdReader::FillOptions& options, 
       return OkStatus();
     }));
   }
+  mvcc::RowId previous{-1, 0};
   return bolt.Scan(kKeyBucket, [&](std::string_view key, std::string_view value) {
     if (options.progress) options.progress(++done, total);
     mvcc::RowId id;
@@ -99,8 +104,9 @@ Status FillKeys(const BoltReader& bolt, const EtcdReader::FillOptions& options, 
     if (!ParseEtcdKey(key, id, tombstone)) return BadRow(id.main);
     revisions.last = std::max(revisions.last, id.main);
     if (value.empty()) return OkStatus();  // it only says that the revision was reached
+    if (std::exchange(previous, id) == id) return BadRow(id.main);  // both a put and a tombstone
     const mvcc::RecordPtr record = ParseEtcdValue(value, id, tombstone);
-    return record == nullptr ? BadRow(id.main) : filler.Add(mvcc::RowWrite(*record));
+    return record == nullptr ? BadRow(id.main) : filler.AddRow(*record);
   });
 }
 

@@ -12,6 +12,7 @@
 #include "common/backup/etcd_reader.h"
 #include "common/backup/etcd_rows.h"
 #include "common/backup/sha256.h"
+#include "common/mvcc/etcd_row.h"
 #include "common/mvcc/lease_index.h"
 #include "common/mvcc/memory_engine.h"
 #include "common/mvcc/meta.h"
@@ -324,6 +325,24 @@ TEST_F(BackupOfReadLeases, RefusesAMalformedList) {
     EXPECT_EQ(status.code(), StatusCode::kDataLoss);
     EXPECT_EQ(MessageOf(status), "its read lease list is malformed: use another backup");
   }
+}
+
+TEST(EtcdBackupFile, RefusesAPutAndATombstoneAsTheSameVersion) {
+  const mvcc::RecordPtr put = Record::Make({.key = "a", .create = 2, .id = {2, 0}, .version = 1});
+  const auto write = [&put](std::string* out, const BoltWriter::Size& size) {
+    BoltWriter bolt(out, size);
+    bolt.BeginBucket(kKeyBucket);
+    for (const bool tombstone : {false, true}) {
+      bolt.Put(mvcc::EtcdKey(put->id(), tombstone), put->encoded());
+    }
+    bolt.EndBucket();
+    return bolt.Finish();
+  };
+  std::string file;
+  write(&file, write(nullptr, {}));
+  mvcc::MemoryEngine engine;
+  EXPECT_EQ(MessageOf(EtcdReader::Open(file, Hash::kIfThere)->Fill(engine, {})),
+            "the row at revision 2 does not read as one");
 }
 
 TEST(EtcdBackupFile, HasNoCoppiceBucketWithoutAReadLeaseList) {

@@ -95,6 +95,7 @@ coppice_library(mvcc_rocksdb
     rocksdb/table_catalog.cc
     rocksdb/table_contents.cc
     rocksdb/table_layout.cc
+    rocksdb/table_loader.cc
   DEPS mvcc base ${COPPICE_ROCKSDB_LIBS} Threads::Threads ${CMAKE_DL_LIBS})
 
 # The reference that tests and the simulator compare the store with: none of its code.

@@ -26,11 +26,12 @@ class GarbageTest : public ::testing::Test {
 
   GarbageTest() { Reopen(); }
 
-  void Reopen() {
+  void Reopen(bool bulk_load = false) {
     engine_.reset();
     RocksDbOptions options;
     options.compression = Compression::kNone;
     options.write_buffer_bytes = 4U << 20;
+    options.bulk_load = bulk_load;
     engine_ = OpenRocksDb(place_.NewPath(), options).value();
   }
   std::string NewKey() { return live_.emplace_back(std::to_string(next_row_++)); }
@@ -190,6 +191,34 @@ TEST_F(GarbageTest, OpeningRewritesNothingAndDefragmentationFreesTheRest) {
   EXPECT_GT(engine_->DiskBytes(), kStoreBytes);
   ASSERT_TRUE(engine_->CompactRange("", "").ok());
   EXPECT_LT(engine_->DiskBytes(), kStoreBytes * 9 / 10);
+}
+
+TEST_F(GarbageTest, DefragmentationWritesTheNewestRowsOnce) {
+  Fill();
+  Put(kRowCount / 10);
+  EraseRandom(10);
+  Settle();
+  TakeWritten();
+  ASSERT_TRUE(engine_->CompactRange("", "").ok());
+  const std::uint64_t written = TakeWritten();
+  EXPECT_GT(written, kStoreBytes * 108 / 100);
+  EXPECT_LT(written, kStoreBytes * 115 / 100);
+}
+
+TEST_F(GarbageTest, LoadedRowsAreWrittenOnceAndCollectedLikeOthers) {
+  Reopen(/*bulk_load=*/true);
+  TakeWritten();
+  Put(kRowCount * 3 / 2);
+  EXPECT_FALSE(engine_->Apply({{{kRev, live_.back(), "out of order"}}}).ok());
+  ASSERT_TRUE(engine_->Flush().ok());
+  Reopen();
+  Settle();
+  EXPECT_EQ(KeysOf(*engine_), live_);
+  EXPECT_EQ(Tables(), 3U);
+  EXPECT_LT(TakeWritten(), kStoreBytes * 16 / 10);
+  EraseRandom(kRowCount * 3 / 4);
+  Settle();
+  EXPECT_LT(engine_->DiskBytes(), kStoreBytes);
 }
 
 TEST_F(GarbageTest, AFileOfAnEarlierReleaseIsSampledByReadingIt) {

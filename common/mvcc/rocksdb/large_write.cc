@@ -16,9 +16,6 @@
 namespace coppice::mvcc {
 namespace {
 
-constexpr const char* kStagedRev = "/staged-rev.sst";
-constexpr const char* kStagedMeta = "/staged-meta.sst";
-
 rocksdb::Status AddRows(const LargeBatch& batch, rocksdb::SstFileWriter& table) {
   rocksdb::Status status;
   batch.ForEachRow([&](const KvEngine::Write& row) {
@@ -93,14 +90,6 @@ rocksdb::Status LargeWrite::WriteTables() const {
 }
 
 rocksdb::Status LargeWrite::Ingest() const {
-  const auto staged = [this](rocksdb::ColumnFamilyHandle& family, const char* name) {
-    rocksdb::IngestExternalFileArg file;
-    file.column_family = &family;
-    file.external_files = {db_.GetName() + name};
-    file.options.move_files = true;
-    file.options.write_global_seqno = false;
-    return file;
-  };
   // A leftover may be a hard link to a live file, so it must never be overwritten.
   rocksdb::Status status = RemoveStagedTables(db_.GetName());
   if (status.ok()) status = WriteTables();
@@ -108,10 +97,21 @@ rocksdb::Status LargeWrite::Ingest() const {
     // Unless a snapshot exists, a file may get the sequence number 0. A snapshot that is taken
     // during the ingestion would then see that file without the other.
     const rocksdb::ManagedSnapshot snapshot(&db_);
-    status = db_.IngestExternalFiles({staged(rev_, kStagedRev), staged(meta_, kStagedMeta)});
+    status = db_.IngestExternalFiles(
+        {StagedTable(db_, rev_, kStagedRev), StagedTable(db_, meta_, kStagedMeta)});
   }
   RemoveStagedTables(db_.GetName()).PermitUncheckedError();
   return status;
+}
+
+rocksdb::IngestExternalFileArg StagedTable(const rocksdb::DB& db,
+                                           rocksdb::ColumnFamilyHandle& family, const char* name) {
+  rocksdb::IngestExternalFileArg file;
+  file.column_family = &family;
+  file.external_files = {db.GetName() + name};
+  file.options.move_files = true;
+  file.options.write_global_seqno = false;
+  return file;
 }
 
 rocksdb::Status RemoveStagedTables(const std::string& directory) {

@@ -41,6 +41,13 @@ class LargeWrite {
   const LargeBatch& batch_;
 };
 
+// Names in the database's directory of files that are written to be ingested.
+constexpr const char* kStagedRev = "/staged-rev.sst";
+constexpr const char* kStagedMeta = "/staged-meta.sst";
+// Returns the argument that moves such a file into `family`.
+rocksdb::IngestExternalFileArg StagedTable(const rocksdb::DB& db,
+                                           rocksdb::ColumnFamilyHandle& family, const char* name);
+
 // Removes the files that a crash during Ingest has left in the database's directory.
 rocksdb::Status RemoveStagedTables(const std::string& directory);
 

@@ -32,6 +32,7 @@
 #include "common/mvcc/rocksdb/rocksdb_threads.h"
 #include "common/mvcc/rocksdb/space_keeper.h"
 #include "common/mvcc/rocksdb/table_boundaries.h"
+#include "common/mvcc/rocksdb/table_loader.h"
 #include "rocksdb/convenience.h"
 #include "rocksdb/db.h"
 #include "rocksdb/options.h"
@@ -163,6 +164,9 @@ class RocksDbEngine final : public KvEngine, public MeasuredEngine {
     write_.no_slowdown = true;
     flush_.wait = true;
     flush_.allow_write_stall = no_background_work_;
+    if (memory_.options().bulk_load) {
+      loader_.emplace(*db_, *Handle(Family::kRev), memory_.options().write_buffer_bytes);
+    }
     if (no_background_work_) return;
     disk_.aligner->Attach(*db_, *Handle(Family::kRev));
     collector_.emplace(
@@ -193,9 +197,7 @@ class RocksDbEngine final : public KvEngine, public MeasuredEngine {
     std::uint64_t erased = 0;
     for (const Write& write : batch) {
       if (write.erase && write.family == Family::kRev) ++erased;
-      const rocksdb::Status status = write.erase
-                                         ? batch_.Delete(Handle(write.family), write.key)
-                                         : batch_.Put(Handle(write.family), write.key, write.value);
+      const rocksdb::Status status = AddToBatch(write);
       if (!status.ok()) return ToStatus(status);
     }
     return WriteToMemtables(erased);
@@ -209,7 +211,7 @@ class RocksDbEngine final : public KvEngine, public MeasuredEngine {
       return WriteToMemtables(0);
     }
     COPPICE_RETURN_IF_ERROR(Apply(std::vector{write.Anchor()}));
-    COPPICE_RETURN_IF_ERROR(no_background_work_ ? FlushHere() : disk_.flusher->Flush(std::nullopt));
+    COPPICE_RETURN_IF_ERROR(FlushAndWait());
     flushed = true;
     return ToStatus(write.Ingest());
   }
@@ -262,7 +264,8 @@ class RocksDbEngine final : public KvEngine, public MeasuredEngine {
   }
 
   Status Flush() override {
-    COPPICE_RETURN_IF_ERROR(no_background_work_ ? FlushHere() : disk_.flusher->Flush(std::nullopt));
+    if (loader_) COPPICE_RETURN_IF_ERROR(ToStatus(loader_->Ingest()));
+    COPPICE_RETURN_IF_ERROR(FlushAndWait());
     // What is flushed stays so, whatever becomes of the merges; the next flush tries them again.
     if (const Status status = MergeTables(); !status.ok()) {
       COPPICE_LOG(kError, "cannot merge the store's small SST files: {}", MessageOf(status));
@@ -274,13 +277,19 @@ class RocksDbEngine final : public KvEngine, public MeasuredEngine {
   Status CompactRange(std::string_view begin, std::string_view end) override {
     const std::lock_guard lock(merging_);
     if (keeper_ && !disk_.compactions->Spares(DiskBytes())) return CompactInParts(*keeper_);
+    COPPICE_RETURN_IF_ERROR(FlushAndWait());
+    rocksdb::Status status = stop_compacting_
+                                 ? rocksdb::Status::Incomplete()
+                                 : MergeAllTables(*db_, *Handle(Family::kRev), *disk_.compactions);
     rocksdb::CompactRangeOptions compact;
     compact.canceled = &stop_compacting_;
     compact.bottommost_level_compaction = rocksdb::BottommostLevelCompaction::kForceOptimized;
     const rocksdb::Slice low = ToSlice(begin);
     const rocksdb::Slice high = ToSlice(end);
-    const rocksdb::Status status =
-        db_->CompactRange(compact, Handle(Family::kRev), &low, end.empty() ? nullptr : &high);
+    if (TakenByAnother(status)) {
+      status =
+          db_->CompactRange(compact, Handle(Family::kRev), &low, end.empty() ? nullptr : &high);
+    }
     return keeper_ && LacksRoom(status) ? CompactInParts(*keeper_) : ToStatus(status);
   }
 
@@ -348,6 +357,16 @@ class RocksDbEngine final : public KvEngine, public MeasuredEngine {
     }
   }
 
+  rocksdb::Status AddToBatch(const Write& write) {
+    if (write.erase) return batch_.Delete(Handle(write.family), write.key);
+    if (loader_ && write.family == Family::kRev) return loader_->Add(write.key, write.value);
+    return batch_.Put(Handle(write.family), write.key, write.value);
+  }
+
+  Status FlushAndWait() {
+    return no_background_work_ ? FlushHere() : disk_.flusher->Flush(std::nullopt);
+  }
+
   // All families are named: with atomic_flush only those that are get flushed together.
   Status FlushHere() { return ToStatus(db_->Flush(flush_, families_)); }
 
@@ -388,6 +407,7 @@ class RocksDbEngine final : public KvEngine, public MeasuredEngine {
   mutable std::atomic<bool> rows_read_{false};  // since the last ReleaseMemory
   std::mutex merging_;                          // held while merging, collecting or defragmenting
   std::optional<GarbageCollector> collector_;   // none without background work
+  std::optional<TableLoader> loader_;           // only for a bulk load
   std::optional<SpaceKeeper> keeper_;           // none without background work
 };
 

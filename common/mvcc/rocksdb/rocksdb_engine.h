@@ -28,6 +28,9 @@ struct RocksDbOptions {
   // If resizable, it overrides the two sizes above. The engine follows it at the next Apply or
   // ReleaseMemory, but write buffers never exceed the size that they had when it was opened.
   MemoryPlan memory{};
+  // For filling a new database from one thread. Rows of kRev go straight into SST files. They must
+  // ascend and be no erasures, and only Flush makes them readable. Batches are not atomic.
+  bool bulk_load = false;
 };
 
 // The options of a server, with the buffers of its memory plan.

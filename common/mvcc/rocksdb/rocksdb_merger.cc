@@ -1,5 +1,6 @@
 #include "common/mvcc/rocksdb/rocksdb_merger.h"
 
+#include <algorithm>
 #include <cstdint>
 #include <span>
 #include <string>
@@ -141,6 +142,20 @@ bool ShortenLevel0(rocksdb::DB& db, rocksdb::ColumnFamilyHandle& family, Compact
     if (!status.ok()) return may_flush || !LacksRoom(status);
   }
   return true;
+}
+
+rocksdb::Status MergeAllTables(rocksdb::DB& db, rocksdb::ColumnFamilyHandle& family,
+                               CompactionSpace& space) {
+  rocksdb::ColumnFamilyMetaData metadata;
+  db.GetColumnFamilyMetaData(&family, &metadata);
+  if (metadata.size + metadata.blob_file_size > kBytesPerCall) return rocksdb::Status::Incomplete();
+  Merge merge;
+  for (const rocksdb::LevelMetaData& level : metadata.levels) {
+    for (const auto& table : level.files) merge.files.push_back(table.name);
+    if (!level.files.empty()) merge.output_level = std::max(level.level, 1);
+  }
+  if (merge.files.empty()) return rocksdb::Status::OK();
+  return space.CompactFiles(db, family, merge.files, merge.output_level);
 }
 
 rocksdb::Status MergeSmallTables(rocksdb::DB& db, rocksdb::ColumnFamilyHandle& family,

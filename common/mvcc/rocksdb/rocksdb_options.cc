@@ -67,6 +67,8 @@ rocksdb::ColumnFamilyOptions RevOptions(const RocksDbOptions& options,
   rev.table_properties_collector_factories.push_back(TableSampler(LargeTableBytes(options)));
   rev.compaction_filter_factory = ReclaimFilter();
   rev.periodic_compaction_seconds = 0;  // a filter would turn them on
+  // Loaded files go to the last level. Make that level 2, where such rows would end up anyway.
+  if (options.bulk_load) rev.num_levels = 3;
   return rev;
 }
 

@@ -133,6 +133,14 @@ class WaitingFileSystem final : public rocksdb::FileSystemWrapper {
     return wait_->Retry(
         [&] { return QuotaAsNoSpace(target()->RenameFile(from, to, options, debug), to); });
   }
+  // Linux answers EPERM on a file system without hard links. RocksDB copies a file that it ingests
+  // only if the link is "not supported".
+  IOStatus LinkFile(const std::string& from, const std::string& to, const IOOptions& options,
+                    IODebugContext* debug) override {
+    const IOStatus status = target()->LinkFile(from, to, options, debug);
+    const bool refused = status.ToString().ends_with(std::generic_category().message(EPERM));
+    return refused ? IOStatus::NotSupported(status.ToString()) : status;
+  }
   IOStatus NewRandomAccessFile(const std::string& name, const FileOptions& options,
                                std::unique_ptr<rocksdb::FSRandomAccessFile>* file,
                                IODebugContext* debug) override {

@@ -123,5 +123,13 @@ TEST_F(SpaceWaitTest, ASyncWithoutSpaceIsAnErrorAndNotRepeated) {
   EXPECT_FALSE(status.IsNoSpace());
 }
 
+TEST_F(SpaceWaitTest, ARefusedHardLinkIsNotSupportedSoThatRocksDbCopies) {
+  EXPECT_TRUE(files->LinkFile(folder + "/file", folder + "/link", {}, nullptr).ok());
+  EXPECT_TRUE(files->LinkFile(folder + "/none", folder + "/other", {}, nullptr).IsIOError());
+  // A directory gets the same EPERM as a file on a file system without hard links.
+  std::filesystem::create_directory(folder + "/inner");
+  EXPECT_TRUE(files->LinkFile(folder + "/inner", folder + "/other", {}, nullptr).IsNotSupported());
+}
+
 }  // namespace
 }  // namespace coppice::mvcc
