@@ -140,6 +140,7 @@ std::vector<HubWatcher*> HistoryPlanner::Fail() {
 
 void HistoryPlanner::OnAnswer(const History& history) {
   next_ = history.next;
+  taker_ = 0;
   std::uint64_t lookup_cost = 0;
   std::uint64_t scan_cost = 0;
   for (std::size_t i = 0; i < history.lookups.size(); ++i) {
@@ -153,6 +154,20 @@ void HistoryPlanner::OnAnswer(const History& history) {
   scan_is_cheaper_ = lookup_cost * queue_.size() > scan_cost;
   if (!history.lookups.empty()) return;
   for (Lookup& lookup : lookups_) lookup.next = history.next;
+}
+
+// It visits each watcher once in a scan. If that misses one, the scan only ends too early.
+bool HistoryPlanner::EndsBefore(Revision revision) {
+  if (!lookups_.empty()) return false;
+  for (; taker_ < scanners_.size(); ++taker_) {
+    HubWatcher& watcher = *scanners_[taker_];
+    if (!watcher.replaying || watcher.next > revision) continue;
+    if (watcher.sink->writable) return false;
+    watcher.next = revision;
+    watcher.replaying = false;
+  }
+  next_ = revision;
+  return true;
 }
 
 std::vector<HubWatcher*> HistoryPlanner::Finish(Revision revision) {

@@ -84,6 +84,9 @@ class HistoryPlanner {
   // Returns the watchers of the scan, or of the first lookup.
   std::vector<HubWatcher*> Fail();
   void OnAnswer(const History& history);
+  // Everything below `revision` was delivered. Returns true, and ends the answer there, if it is a
+  // scan's and the sinks of the watchers that it has reached are full.
+  bool EndsBefore(Revision revision);
   // The answer was delivered. Returns the watchers that now have everything up to `revision`.
   std::vector<HubWatcher*> Finish(Revision revision);
 
@@ -122,6 +125,7 @@ class HistoryPlanner {
   Revision to_ = 0;
   std::vector<Lookup> lookups_;  // none: it is a scan
   Revision next_ = 0;            // of a scan's answer
+  std::size_t taker_ = 0;        // in `scanners_`: where EndsBefore goes on looking
   bool scan_is_cheaper_ = false;
 };
 

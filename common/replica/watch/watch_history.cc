@@ -6,6 +6,11 @@
 namespace coppice::replica {
 namespace {
 
+// What a client's stream takes at once. More would be discarded, and read from the disk again.
+constexpr std::size_t kDiskStepBytes = 256U << 10;
+// A scan that many watchers share has more rows, and so more bytes.
+constexpr std::size_t kDiskStepBytesPerRow = 256;
+
 bool TakeFromRing(const mvcc::Store& store, const NeedHistory& need, History& out) {
   out = {};
   if (!store.EventsFrom(need.from, need.rows_max, out.batches)) return false;
@@ -43,7 +48,7 @@ History LookUp(const mvcc::Store& store, const NeedHistory& need, const mvcc::Hi
     rows += found.rows + found.keys / HistoryPlanner::kKeysPerRow;
     for (const mvcc::EventBatchPtr& batch : found.batches) bytes += batch->bytes;
     out.lookups.push_back(std::move(found));
-    if (rows >= need.rows_max || bytes >= limit.step) break;
+    if (rows >= need.rows_max || bytes >= need.step_bytes) break;
   }
   return out;
 }
@@ -63,8 +68,10 @@ bool ReadRing(const mvcc::Store& store, const NeedHistory& need, History& out) {
 
 History ReadHistory(const mvcc::Store& store, const NeedHistory& need) {
   bool exceeded = false;
-  mvcc::HistoryLimit limit{need.step_bytes, need.revision_bytes};
-  if (need.revision_bytes == 0) limit = {need.step_bytes, need.step_bytes, &exceeded};
+  const std::size_t step =
+      std::min(need.step_bytes, std::max(kDiskStepBytes, need.rows_max * kDiskStepBytesPerRow));
+  mvcc::HistoryLimit limit{step, need.revision_bytes};
+  if (need.revision_bytes == 0) limit = {step, need.step_bytes, &exceeded};
   History out;
   if (!need.lookups.empty()) {
     out = LookUp(store, need, limit);

@@ -2,9 +2,11 @@
 
 #include <gtest/gtest.h>
 
+#include <array>
 #include <functional>
 #include <iterator>
 #include <memory>
+#include <numeric>
 #include <optional>
 #include <string>
 #include <utility>
@@ -208,6 +210,59 @@ TEST_F(WatchLargeRingTest, ACompactionWhileBehindDoesNotCancelWhatTheRingHas) {
   Answer();
   EXPECT_EQ(sink.compact_revision, 0);
   EXPECT_EQ(sink.events.size(), 100U);
+}
+
+// A stream that is full after each `room` events.
+struct SmallSink final : mvcc::WatchSink {
+  void OnReady(mvcc::Watcher&) override {}
+  void OnOpened(mvcc::Watcher&, Revision) override {}
+  void OnEvents(mvcc::Watcher&, const mvcc::EncodedEventsPtr& encoded) override {
+    revisions.push_back(encoded->revision);
+    writable = revisions.size() % room != 0;
+  }
+  void OnCanceled(mvcc::Watcher&, Revision, std::string_view) override { FAIL(); }
+  std::size_t room = 2;
+  std::vector<Revision> revisions;
+};
+
+TEST_F(WatchLargeRingTest, AScanEncodesNothingForStreamsThatAreFull) {
+  WatchHub hub({}, 1, 0);
+  std::array<SmallSink, 2> sinks;
+  const std::array<Revision, 2> starts{2, 202};
+  for (std::size_t i = 0; i < sinks.size(); ++i) {
+    ASSERT_TRUE(
+        hub.TryOpen(*hub.Prepare({.range = mvcc::testing::All(), .start = starts[i]}, sinks[i])));
+  }
+  for (int i = 0; i < 400; ++i) store_.Put("k", "v");
+  hub.OnView(401, 0);
+  for (int turn = 0; turn < 1000 && hub.behind() > 0; ++turn) {
+    for (SmallSink& sink : sinks) {
+      sink.writable = true;
+      hub.Drained(sink);
+    }
+    while (const std::optional<NeedHistory> need = hub.PollHistory()) {
+      hub.OnHistory(ReadHistory(store_.store(), *need));
+    }
+  }
+  for (std::size_t i = 0; i < sinks.size(); ++i) {
+    std::vector<Revision> expected(static_cast<std::size_t>(402 - starts[i]));
+    std::iota(expected.begin(), expected.end(), starts[i]);
+    EXPECT_EQ(sinks[i].revisions, expected);
+  }
+  EXPECT_LE(hub.encoded(), 2 * 600U);
+}
+
+TEST_F(WatchHistoryTest, AStepFromTheDiskIsAboutWhatAStreamTakes) {
+  for (int i = 0; i < 20; ++i) store_.Put("k", std::string(100U << 10, 'v'));
+  NeedHistory need{.from = 2, .to = 21, .rows_max = 1000, .step_bytes = 4U << 20};
+  EXPECT_EQ(ReadHistory(store_.store(), need).next, 5);
+  NeedHistory shared = need;
+  shared.rows_max = 4000;
+  EXPECT_EQ(ReadHistory(store_.store(), shared).next, 12) << "for 16,000 watchers";
+  need.lookups.assign(2, {.range = mvcc::testing::All(), .from = 2});
+  const History found = ReadHistory(store_.store(), need);
+  ASSERT_EQ(found.lookups.size(), 2U) << "each range has a stream of its own";
+  EXPECT_EQ(found.lookups[1].next, 5);
 }
 
 // No value stays in memory: what a change replaced is read from the disk, for those that want it.

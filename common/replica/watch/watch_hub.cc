@@ -99,7 +99,12 @@ bool WatchHub::Match(Matching& matching, bool more) {
     more_follows_ = more || !matching.batches.empty();
     DeliverTouched(matching);
     if (!matching.targets.empty()) matching.targets.pop_front();
-    if (!matching.history) WakePrepared();
+    if (!matching.history) {
+      WakePrepared();
+    } else if (!matching.batches.empty() &&
+               planner_.EndsBefore(matching.batches.front()->revision)) {
+      matching.batches.clear();
+    }
   }
   return true;
 }
