@@ -58,7 +58,8 @@ class FairQueue {
     weights_.Change(entry.flow, id, 0, entry.weight);
     entries_.emplace(id, std::move(entry));
   }
-  // Requires an item.
+  // Both require an item. Front returns the one that Pop would remove.
+  const Item& Front() const { return entries_.at(places_.begin()->second).item; }
   Item Pop() {
     order_.Took(places_.begin()->first);
     return Take(places_.begin()->second);

@@ -14,7 +14,8 @@ namespace coppice::io {
 //
 // Flows take turns, each in its order of arrival, so every client that keeps waiting is served.
 // While clients give up, though, the head of the queue is about to leave too, and its work would be
-// wasted. So a head that follows a dropped item is followed by a few of the newest items. Pure.
+// wasted. So after a dropped item, a few of the newest go first. By then the head has either left,
+// at no cost, or shown that it can wait. Pure.
 template <typename Item>
 class NewcomerQueue {
  public:
@@ -35,14 +36,11 @@ class NewcomerQueue {
   // Requires an item. `is_awaited(item)` says whether its client is still there.
   template <typename IsAwaited>
   Next Pop(IsAwaited is_awaited) {
+    if (head_dropped_ && is_awaited(queue_.Front())) newest_left_ = kNewestPerHead;
     const bool newest = newest_left_ > 0 || COPPICE_MUTANT(kNewestLoginFirst);
     Item item = newest ? queue_.Take(queue_.entries().rbegin()->first) : queue_.Pop();
     const bool awaited = is_awaited(item);
-    if (newest) {
-      newest_left_ = awaited && size() > 0 ? newest_left_ - 1 : 0;
-    } else if (head_dropped_ && awaited) {
-      newest_left_ = kNewestPerHead;
-    }
+    if (newest) newest_left_ = awaited && size() > 0 ? newest_left_ - 1 : 0;
     head_dropped_ = !newest && !awaited;
     return {std::move(item), awaited};
   }

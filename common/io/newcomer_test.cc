@@ -32,13 +32,13 @@ struct NewcomerQueueTest : ::testing::Test {
 TEST_F(NewcomerQueueTest, OnlyADropLetsTheNewestPassAndOnlyThree) {
   for (int i = 1; i <= 11; ++i) queue.Push({}, i);
   left = {3, 4};
-  EXPECT_THAT(Pop(11), ElementsAre(1, 2, -3, -4, 5, 11, 10, 9, 6, 7, 8));
+  EXPECT_THAT(Pop(11), ElementsAre(1, 2, -3, -4, 11, 10, 9, 5, 6, 7, 8));
 }
 
 TEST_F(NewcomerQueueTest, ClientsThatLeaveCannotKeepTheHeadWaiting) {
   for (int i = 1; i <= 6; ++i) queue.Push({}, i);
   left = {1, 6};
-  EXPECT_THAT(Pop(6), ElementsAre(-1, 2, -6, 3, 4, 5));
+  EXPECT_THAT(Pop(6), ElementsAre(-1, -6, 2, 3, 4, 5));
 }
 
 TEST_F(NewcomerQueueTest, AFloodDelaysAndDisplacesOnlyItself) {
@@ -70,10 +70,28 @@ TEST_F(NewcomerQueueTest, UnderLastingOverloadPatientClientsAndNewOnesAreServed)
     while (!next.awaited) next = arrivals.Pop(waits);
     if (next.item.patient) patient.erase(next.item.at);
     of_use += next.item.patient || now + kWork - next.item.at < kPatience ? 1 : 0;
-    ASSERT_TRUE(patient.empty() || now - *patient.begin() <= kPatience + 4 * kWork) << now;
+    ASSERT_TRUE(patient.empty() || now - *patient.begin() <= kPatience + 7 * kWork) << now;
   }
   EXPECT_GT(of_use, kSteps * 3 / 4);
   EXPECT_LE(arrivals.size(), 5U * (kPatience / kWork + 4));
+}
+
+// Three clients arrive in the time that two are served, and each waits for five times its work.
+TEST_F(NewcomerQueueTest, UnderMildOverloadLittleWorkIsWasted) {
+  constexpr Micros kWork = 200 * kMillisecond;
+  constexpr Micros kPatience = kSecond;
+  constexpr int kSteps = 1000;
+  NewcomerQueue<Time> arrivals;
+  Time arrival = 0;
+  int of_use = 0;
+  for (Time now = 0; now < kSteps * kWork; now += kWork) {
+    for (; arrival <= now; arrival += kWork * 2 / 3) arrivals.Push({}, arrival);
+    const auto waits = [now](Time since) { return now - since < kPatience; };
+    auto next = arrivals.Pop(waits);
+    while (!next.awaited) next = arrivals.Pop(waits);
+    of_use += now + kWork - next.item < kPatience ? 1 : 0;
+  }
+  EXPECT_GT(of_use, kSteps * 95 / 100);
 }
 
 struct NewcomerWorkTest : ::testing::Test, Clock {
