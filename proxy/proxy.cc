@@ -64,6 +64,14 @@ ProxyLoop::ProxyLoop(io::Loop& loop, Settings settings)
   AddGauges(*settings_.node.metrics);
 }
 
+void ProxyLoop::RestWhileUnused() {
+  pool().ticker().RestWhile([this] {
+    const bool has_clients = frontend_.server() != nullptr && frontend_.server()->connections() > 0;
+    return !has_clients && node_.waiting() == 0 && pool().Calm();
+  });
+  loop_.SetQuiescence([this](bool /*blocking*/) { pool().ticker().AfterTurn(); });
+}
+
 void ProxyLoop::AddGauges(metrics::Registry& registry) {
   const auto gauge = [&registry](std::string_view name, std::string_view help,
                                  const std::atomic<std::uint64_t>& value) {
@@ -182,6 +190,8 @@ Proxy::Proxy(const ProxyOptions& options, process::Host& host, links::Affiliatio
   };
   for (int i = 0; i < runtime_.io_count(); ++i) {
     loops_.push_back(std::make_unique<ProxyLoop>(runtime_.io(i), settings));
+    // The first loop holds the registration and the subscriptions of all loops' watches.
+    if (i > 0) loops_.back()->RestWhileUnused();
     settings.watches.home = &loops_.front()->watches();
     settings.node.pool.on_replaced = nullptr;  // one loop looks out for all
   }

@@ -46,6 +46,8 @@ class ProxyLoop {
   ProxyLoop(io::Loop& loop, Settings settings);
 
   void Start() { node_.Start(); }
+  // Lets the pool tick less often while this loop has no client and all backends are well.
+  void RestWhileUnused();
   io::Loop& loop() { return loop_; }
   api::Frontend& frontend() { return frontend_; }
   const ProxyNode& node() const { return node_; }

@@ -15,7 +15,8 @@
 namespace coppice::proxy {
 namespace {
 
-constexpr Micros kLoopRoundTrip = 20 * kMillisecond;  // between two busy loops
+// Enough for a busy loop to answer, and for a client that reads to make room in its stream.
+constexpr Micros kCatchUpPause = 20 * kMillisecond;
 
 // RangeRequest: the first key there can be, only counted. Its answer has the revision of the read
 // round, which is all that an admission needs. It is the same for every watch, so that those of a
@@ -62,7 +63,7 @@ Watches::Watches(io::Loop& loop, ProxyNode& node, Options options)
       node_(node),
       options_(std::move(options)),
       mux_({.rings_bytes = options_.buffer_bytes,
-            .pause_min = options_.loops > 1 ? kLoopRoundTrip : 0,
+            .pause_min = kCatchUpPause,
             .memory = options_.events,
             .on_compacted = options_.on_compacted},
            *this),

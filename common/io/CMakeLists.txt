@@ -22,6 +22,7 @@ coppice_library(io
     stream.cc
     thread_cpu.cc
     threads.cc
+    ticker.cc
     turns.cc
     watchdog.cc
     disk/replace_file.cc
@@ -62,6 +63,7 @@ coppice_test(io_test
     service_order_test.cc
     stream_test.cc
     thread_cpu_test.cc
+    ticker_test.cc
     watchdog_test.cc
     net/connector_test.cc
     testing/memory_transport_test.cc

@@ -673,13 +673,16 @@ void RequestServer::SendStatus(replica::NodeState state, To to, bool crowded) {
   // Proxies route to a node that is not ready by its exact staleness.
   state.idle = crowded && state.ready;
   const std::string when_idle = state.idle ? replica::EncodeNodeState(state) : std::string();
-  if (to == To::kDue) ++status_ticks_;
+  const std::uint64_t before = status_tick_;
+  if (to == To::kDue) status_tick_ = static_cast<std::uint64_t>(loop_.now() / kStatusTick);
+  const auto passed = [&](std::uint64_t ticks, std::uint64_t phase) {
+    return (status_tick_ + phase) / ticks != (before + phase) / ticks;
+  };
   for (auto& [id, peer] : peers_) {
     const bool idle = state.idle && IsIdle(*peer);
-    const bool its_tick =
-        idle ? (status_ticks_ + peer->number) % kIdleTicks == 0 : status_ticks_ % kUnusedTicks == 0;
+    const bool due = idle ? passed(kIdleTicks, peer->number) : passed(kUnusedTicks, 0);
     const bool changed = std::exchange(peer->told_idle, idle) != idle;
-    if (to == To::kAll || changed || (to == To::kDue && its_tick) || (!idle && InUse(*peer))) {
+    if (to == To::kAll || changed || due || (!idle && InUse(*peer))) {
       peer->connection->Send(
           {.type = io::FrameType::kNodeState, .stream = {}, .payload = idle ? when_idle : usual});
     }
@@ -689,6 +692,11 @@ void RequestServer::SendStatus(replica::NodeState state, To to, bool crowded) {
 void RequestServer::GoAway() {
   going_away_ = true;
   for (auto& [id, peer] : peers_) peer->GoAway();
+}
+
+bool RequestServer::InUse() const {
+  return outstanding_ > 0 ||
+         std::ranges::any_of(peers_, [this](const auto& each) { return InUse(*each.second); });
 }
 
 bool RequestServer::InUse(const Peer& peer) const {

@@ -73,11 +73,13 @@ class RequestServer final : public io::ConnectionHandler {
   io::Connection* FindConnection(std::uint64_t connection_id);  // null once it is closed
   void ForEachConnection(const std::function<void(io::Connection&)>& visit);
   // Sends kNodeState to all connections, to those in use, or to those whose status is due, for
-  // which it must be called every kStatusTick. `crowded`: there are so many that idle proxies get
-  // it less often (README.md, "Status frames").
+  // which it must be called every kStatusTick, or at each multiple of replica::kStatusInterval
+  // unless InUse or `crowded`. `crowded`: there are so many that idle proxies get it less often
+  // (README.md, "Status frames").
   enum class To { kAll, kInUse, kDue };
   static constexpr Micros kStatusTick = 100 * kMillisecond;
   void SendStatus(replica::NodeState state, To to = To::kAll, bool crowded = false);
+  bool InUse() const;  // some connection is, or a request is unanswered
   // Asks all present and future peers to send no more requests. Those that arrive are still served.
   void GoAway();
   // Counts requests that are not answered in full, and connections that are still delivering
@@ -128,8 +130,8 @@ class RequestServer final : public io::ConnectionHandler {
   std::unordered_map<std::uint64_t, std::unique_ptr<Peer>> peers_;
   io::Loop::TimerId timer_ = 0;  // while an answer leaves in parts
   bool going_away_ = false;
-  std::uint64_t status_ticks_ = 0;
-  std::uint64_t opened_ = 0;  // connections so far
+  std::uint64_t status_tick_ = 0;  // the time of the last To::kDue, in kStatusTick
+  std::uint64_t opened_ = 0;       // connections so far
   std::size_t outstanding_ = 0;
   std::size_t most_outstanding_ = 0;
   std::uint64_t received_ = 0;

@@ -28,6 +28,7 @@ class RulesSender {
   void Update(const io::Connection& connection);
   // The same for all connections but congested ones, so that idle watches learn of a revocation.
   void UpdateAll();
+  bool settled() const { return newest_() == all_have_; }  // UpdateAll has nothing to send
 
  private:
   struct Proxy {

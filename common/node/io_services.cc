@@ -14,6 +14,8 @@ namespace {
 
 constexpr Micros kDrainCheck = 30 * kMillisecond;
 constexpr Micros kStateInterval = links::RequestServer::kStatusTick;
+static_assert(io::Ticker::kInterval == kStateInterval);
+static_assert(io::Ticker::kRestInterval == replica::kStatusInterval);
 constexpr std::size_t kRenewalsHeldMax = 1024;
 // Long enough for all proxies to hear of it, and for what they open elsewhere to stay there.
 constexpr Micros kOverloadedFor = 10 * kSecond;
@@ -114,18 +116,22 @@ IoServices::IoServices(io::Loop& loop, int index, const IoSettings& settings, mv
   requests_.SetGreeting([this](io::Connection& connection) { Greet(connection); });
   requests_.SetRenewals(
       [this](const io::Hello& from, std::string_view payload) { OnRenewals(from, payload); });
-  loop_.SetQuiescence([this](bool blocking) { store_.Quiesce(index_, blocking); });
+  // The first loop keeps the node's gauges current.
+  if (index_ > 0) ticker_.RestWhile([this] { return MayRest(); });
+  loop_.SetQuiescence([this](bool blocking) {
+    ticker_.AfterTurn();
+    store_.Quiesce(index_, blocking);
+  });
 }
 
 IoServices::~IoServices() {
-  if (timer_ != 0) loop_.Cancel(timer_);
   requests_.Forget();
 }
 
 void IoServices::Start() {
   counted_at_ = granted_at_ = loop_.now();
   idle_before_ = loop_.idle_time();
-  timer_ = loop_.RunAt(loop_.now() + kStateInterval, [this] { Tick(); });
+  ticker_.Start();
 }
 
 void IoServices::Drain(Micros grace, std::function<void()> done) {
@@ -218,8 +224,14 @@ void IoServices::UpdateHealth() {
   frontend_.health().Update();
 }
 
+// All that a tick then has to do is to report to unused connections.
+bool IoServices::MayRest() {
+  const bool has_clients = frontend_.server() != nullptr && frontend_.server()->connections() > 0;
+  return !has_clients && !Crowded() && !requests_.InUse() && rules_.settled() &&
+         facts_->condition.ready() && facts_->condition.confirmed;
+}
+
 void IoServices::Tick() {
-  timer_ = loop_.RunAt(loop_.now() + kStateInterval, [this] { Tick(); });
   UpdateGrant();
   UpdateHealth();
   reported_at_ = loop_.now();

@@ -11,6 +11,7 @@
 #include "common/base/metrics.h"
 #include "common/io/loop.h"
 #include "common/io/thread_cpu.h"
+#include "common/io/ticker.h"
 #include "common/io/transport/transport.h"
 #include "common/links/lineage_transport.h"
 #include "common/links/registry_sender.h"
@@ -117,6 +118,7 @@ class IoServices final : public IoPort, private api::DelaySource {
   void FactsChanged(const FactsPtr& facts) override;
   void RegistryChanged(const replica::RegistryChangesPtr& changes) override {
     registry_.Changed(changes);
+    ticker_.EndRest();
   }
 
  private:
@@ -129,6 +131,7 @@ class IoServices final : public IoPort, private api::DelaySource {
   void OnRenewals(const io::Hello& from, std::string_view payload);
   void FlushRenewals();
   void Tick();
+  bool MayRest();
   void UpdateHealth();
   void UpdateFigures();
   void UpdateGrant();
@@ -166,7 +169,7 @@ class IoServices final : public IoPort, private api::DelaySource {
   std::optional<io::RunnableTime> runnable_;  // of the loop's thread; a driven loop has none
   std::uint64_t answered_before_ = 0;
   Time overloaded_until_ = 0;
-  io::Loop::TimerId timer_ = 0;
+  io::Ticker ticker_{loop_, [this](Micros /*lateness*/) { Tick(); }};
   // For requests per second: counts at the last full second.
   Time counted_at_ = 0;
   std::uint64_t counted_ = 0;

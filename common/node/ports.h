@@ -112,8 +112,8 @@ struct MemberAnswer {
 class CorePort {
  public:
   virtual ~CorePort() = default;
-  // Loop `loop` moved its waiting reads into asked[slot]. `paused`: as in ReadGate::LocalWaiting.
-  virtual void ReadsWait(int loop, int slot, Micros paused) = 0;
+  // Loop `loop` moved its waiting reads into asked[slot]. See ReadGate::LocalWaiting.
+  virtual void ReadsWait(int loop, int slot, Micros paused, Micros slack) = 0;
   virtual void Propose(int loop, std::vector<WriteIntent> intents) = 0;
   // Nobody awaits these writes any more. Those that are still held are dropped.
   virtual void Withdraw(int loop, std::vector<std::uint64_t> tokens) = 0;

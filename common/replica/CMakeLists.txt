@@ -30,6 +30,7 @@ coppice_test(replica_test
     read/pacer_test.cc
     read/read_gate_test.cc
     read/read_queue_test.cc
+    read/read_slack_test.cc
     registry/registry_feed_test.cc
     registry/registry_test.cc
     tail/tail_choice_test.cc

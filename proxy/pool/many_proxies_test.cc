@@ -116,6 +116,22 @@ TEST_F(ManyProxiesTest, AnIdleConnectionGetsAStatusEveryTwoSeconds) {
   EXPECT_EQ(StatusesIn(10 * kSecond), 5U);
 }
 
+TEST_F(ManyProxiesTest, ARestingLoopFindsAHungBackendSilentAfterASecond) {
+  for (TimedNode& node : nodes) node.crowded = false;
+  Start();
+  Pool& pool = proxy->pool();
+  pool.ticker().RestWhile([&pool] { return pool.Calm(); });
+  network.RunFor(3 * kSecond);
+  RunUntilLeaderReports();
+  ASSERT_TRUE(pool.Calm());
+  Node(1).StopFor(60 * kSecond);
+  network.RunFor(900 * kMillisecond);
+  EXPECT_TRUE(Row(1).serves());
+  network.RunFor(250 * kMillisecond);
+  EXPECT_FALSE(Row(1).serves());
+  EXPECT_FALSE(pool.Calm());
+}
+
 TEST_F(ManyProxiesTest, AnUnansweredRequestBringsOneEveryTick) {
   Start();
   Node(1).cost = 3 * kSecond;

@@ -13,7 +13,7 @@
 namespace coppice::proxy {
 namespace {
 
-constexpr Micros kTick = 100 * kMillisecond;
+constexpr Micros kTick = io::Ticker::kInterval;
 constexpr Micros kTableKept = 10 * kMillisecond;  // its timeouts need no finer clock
 constexpr Micros kTickLate = 500 * kMillisecond;
 
@@ -42,13 +42,9 @@ Pool::Pool(io::Loop& loop, io::Transport& transport, const Options& options, Rng
                                          "Connections to learners closed as they were not used");
 }
 
-Pool::~Pool() {
-  if (timer_ != 0) loop_.Cancel(timer_);
-}
-
 void Pool::Start() {
   table_.Update(loop_.Refresh());
-  TickAt(loop_.now() + kTick);
+  ticker_.Start();
 }
 
 void Pool::SetUpstreams(const std::vector<api::Url>& upstreams) {
@@ -411,9 +407,7 @@ void Pool::LeaveUnfit() {
 void Pool::HeardLeader(Term term) {
   if (term <= leader_term_) return;
   const bool first = std::exchange(leader_term_, term) == Term(0);
-  if (first || tick_at_ <= loop_.now()) return;
-  loop_.Cancel(timer_);
-  TickAt(loop_.now());
+  if (!first) ticker_.TickNow();
 }
 
 // A leader that hangs answers no write, and another one leads by now. What it was sent ends here:
@@ -429,14 +423,16 @@ void Pool::GiveUpDeposed() {
   }
 }
 
-void Pool::TickAt(Time at) {
-  tick_at_ = at;
-  timer_ = loop_.RunAt(at, [this] { Tick(); });
+bool Pool::Calm() const {
+  constexpr Micros kQuietMax = BackendTable::kSilenceMax + kTick - io::Ticker::kRestInterval;
+  return informed() && !reconcile_ && std::ranges::all_of(dialer_.entries(), [&](const auto& each) {
+           const Backend& row = table_[each.second.id];
+           return row.serves() && !row.outlier.ejected() && row.quiet_for <= kQuietMax &&
+                  each.second.backend->outstanding() == 0;
+         });
 }
 
-void Pool::Tick() {
-  const Micros lateness = loop_.now() - tick_at_;
-  TickAt(loop_.now() + kTick);
+void Pool::Tick(Micros lateness) {
   dialer_.DestroyRetired();
   for (auto& [address, entry] : dialer_.entries()) {
     if (io::Connection* connection = entry.backend->connection()) UpdateRow(entry, *connection);

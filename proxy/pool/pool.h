@@ -12,6 +12,7 @@
 #include "common/base/metrics.h"
 #include "common/base/rng.h"
 #include "common/io/loop.h"
+#include "common/io/ticker.h"
 #include "common/io/transport/transport.h"
 #include "common/links/backend.h"
 #include "common/links/lookout.h"
@@ -46,7 +47,7 @@ class Pool final : public links::Backend::Observer, private links::Lookout::Owne
    public:
     // A backend came, went, or reports something else: what could not be routed may go now.
     virtual void OnChange() = 0;
-    virtual void OnTick() = 0;  // every 100 ms
+    virtual void OnTick() = 0;  // every 100 ms, unless the ticker rests
     // Whether a request should leave `backend`, which does not serve, for another one.
     virtual bool ShouldLeave(const api::Replier& replier, const Backend& backend) const = 0;
     virtual bool auth_enabled() const { return false; }  // in the newest rules from a backend
@@ -72,7 +73,6 @@ class Pool final : public links::Backend::Observer, private links::Lookout::Owne
   };
 
   Pool(io::Loop& loop, io::Transport& transport, const Options& options, Rng rng, Owner& owner);
-  ~Pool() override;
 
   void Start();
   void SetUpstreams(const std::vector<api::Url>& upstreams);  // before Follow
@@ -83,6 +83,10 @@ class Pool final : public links::Backend::Observer, private links::Lookout::Owne
   void SetOnFiguresRequest(std::function<void(std::uint64_t connection)> call) {
     on_figures_request_ = std::move(call);
   }
+
+  io::Ticker& ticker() { return ticker_; }
+  // Whether every backend serves, has no request, and cannot become silent during one rest.
+  bool Calm() const;
 
   BackendTable& table() { return table_; }
   const BackendTable& table() const { return table_; }
@@ -146,8 +150,7 @@ class Pool final : public links::Backend::Observer, private links::Lookout::Owne
   void OnAnswered(links::Backend& /*backend*/, Micros /*latency*/) override { owner_.OnRoom(); }
   void OnFrame(links::Backend& backend, const io::Frame& frame) override;
 
-  void TickAt(Time at);
-  void Tick();
+  void Tick(Micros lateness);
   // Dials what is wanted and not there; lets go of what is not wanted and down, or not used.
   void Reconcile();
   Addresses Wanted() const;
@@ -194,8 +197,7 @@ class Pool final : public links::Backend::Observer, private links::Lookout::Owne
   bool diverged_ = false;
   Time leader_seen_at_ = 0;
   Term leader_term_;  // the highest in which a voter has said that it leads
-  io::Loop::TimerId timer_ = 0;
-  Time tick_at_ = 0;
+  io::Ticker ticker_{loop_, [this](Micros lateness) { Tick(lateness); }};
   bool reconcile_ = false;
 };
 

@@ -88,13 +88,13 @@ void AsioConnection::BeginAdopted(const Hello& peer) {
   state_ = State::kReady;
 }
 
-void AsioConnection::Start(ConnectionHandler& handler) {
+void AsioConnection::Start(ConnectionHandler& handler, bool aligned) {
   COPPICE_CHECK(state_ == State::kReady);
   state_ = State::kOpen;
   stream_.SetPriority(Priority::kPeer);
   handler_ = &handler;
   if ((options_.hello.features & peer_.features & kFeaturePings) != 0) {
-    liveness_.emplace(options_.liveness_tick, loop_.now());
+    liveness_.emplace(options_.liveness_tick, loop_.now(), aligned ? 0 : loop_.now());
     AwaitTick();
   }
   handler.OnOpen(*this);
@@ -168,7 +168,7 @@ void AsioConnection::OnTurn(Time /*now*/) {
 }
 
 void AsioConnection::AwaitTick() {
-  tick_timer_ = loop_.RunAt(loop_.now() + options_.liveness_tick, [weak = weak_from_this()] {
+  tick_timer_ = loop_.RunAt(liveness_->NextTick(), [weak = weak_from_this()] {
     if (const auto self = weak.lock()) self->Tick();
   });
 }

@@ -38,8 +38,8 @@ class AsioConnection final : public Connection,
   // For a stream whose Hellos another loop exchanged.
   void BeginAdopted(const Hello& peer);
   // Called by on_ready, or behind BeginAdopted: from now on frames go to `handler`. OnOpen is
-  // called at once.
-  void Start(ConnectionHandler& handler);
+  // called at once. An `aligned` connection checks its peer at whole seconds.
+  void Start(ConnectionHandler& handler, bool aligned = false);
   // Gives the stream away after on_ready, with what was read beyond the Hellos; a closed one if the
   // connection has ended since.
   Stream Release();

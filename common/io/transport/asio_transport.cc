@@ -20,6 +20,8 @@ constexpr Micros kHelloTimeout = 5 * kSecond;
 // many is a stranger's.
 constexpr std::size_t kGreetingMax = 256;
 constexpr int kAcceptedAtOnceMax = 64;
+// So many connections share one wake-up for their pings. More would hold up the loop.
+constexpr std::size_t kAlignedMax = 64;
 constexpr Micros kSayEvery = 10 * kSecond;
 
 // TimedLookup gives a request to the resolver the deadline of a dial.
@@ -169,7 +171,7 @@ void AsioTransport::HandshakeDone(std::uint64_t dial, AsioConnection& connection
   }
   ConnectionHandler& handler = *dialing.handler;
   dials_.erase(dial);
-  connection.Start(handler);
+  connection.Start(handler, connections_.size() <= kAlignedMax);
 }
 
 void AsioTransport::HandshakeFailed(std::uint64_t dial, const Status& reason) {
@@ -188,7 +190,7 @@ void AsioTransport::Adopt(Stream stream, const Hello& peer) {
   };
   const auto connection = Make(std::move(stream), std::move(events));
   connection->BeginAdopted(peer);
-  connection->Start(*handler);
+  connection->Start(*handler, connections_.size() <= kAlignedMax);
 }
 
 PeerListener::PeerListener(Loop& loop, TransportOptions options, Choose choose)

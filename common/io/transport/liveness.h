@@ -18,7 +18,14 @@ class Liveness {
   };
 
   // Ticks come every `tick`; a peer that ticks alike sends something at least every other one.
-  Liveness(Micros tick, Time now) : tick_(tick), last_(now) {}
+  // Connections with the same `phase` tick together.
+  Liveness(Micros tick, Time now, Time phase = 0) : tick_(tick), phase_(phase), last_(now) {}
+
+  // The time in phase that is nearest to one tick after the last.
+  Time NextTick() const {
+    const Time latest = last_ + tick_ + tick_ / 2 - 1;
+    return latest - (latest - phase_) % tick_;
+  }
 
   void Sent() { sent_ = true; }
   void Received() { received_ = true; }
@@ -29,6 +36,7 @@ class Liveness {
 
  private:
   const Micros tick_;
+  const Time phase_;
   Time last_;
   int silent_ticks_ = 0;  // of those that came in time
   bool sent_ = false;

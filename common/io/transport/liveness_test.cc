@@ -40,6 +40,14 @@ TEST_F(LivenessTest, AnythingReceivedBeginsTheCountAnew) {
   }
 }
 
+TEST_F(LivenessTest, TicksReturnToTheirPhaseAndNeverFollowEachOtherClosely) {
+  Tick(kSecond + 300 * kMillisecond);
+  EXPECT_EQ(liveness.NextTick(), 102 * kSecond);
+  Tick(kSecond + 600 * kMillisecond);
+  EXPECT_EQ(liveness.NextTick(), 104 * kSecond);
+  EXPECT_EQ(Liveness(kSecond, now, /*phase=*/now).NextTick(), now + kSecond);
+}
+
 TEST_F(LivenessTest, APauseOfThisProcessIsNotThePeersSilence) {
   for (int i = 0; i < 4; ++i) EXPECT_NE(Tick(), Act::kGiveUp);
   EXPECT_EQ(Tick(3600 * kSecond), Act::kPing) << "stopped and continued";

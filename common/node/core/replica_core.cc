@@ -98,9 +98,9 @@ void ReplicaCore::OnCore(int loop, F&& act) {
   turns_.loop().Post(std::forward<F>(act));
 }
 
-void ReplicaCore::ReadsWait(int loop, int slot, Micros paused) {
-  OnCore(loop, [this, loop, slot, paused] {
-    to_gate_.emplace_back(ReadGate::LocalWaiting{loop, slot, paused});
+void ReplicaCore::ReadsWait(int loop, int slot, Micros paused, Micros slack) {
+  OnCore(loop, [this, loop, slot, paused, slack] {
+    to_gate_.emplace_back(ReadGate::LocalWaiting{loop, slot, paused, slack});
     if (audience_.ReadsQueued(loop)) TellView(loop, {});
     turns_.Now();
   });
@@ -378,6 +378,9 @@ void ReplicaCore::Publish(Time now, Applier::Applied& batch) {
   for (const mvcc::EventBatchPtr& each : events) written += each->bytes;
   caches_.Wrote(now, written);
   TellAudience(events, batch.out.loaded != 0);
+  // Resting loops must pass new users and roles on to their proxies.
+  const bool new_rules = rules()->index >= batch.entries.front()->index();
+  for (int loop = 1; new_rules && loop < runtime_.io_count(); ++loop) TellView(loop, {});
   to_gate_.emplace_back(ReadGate::Applied{batch.entries.back()->index()});
 }
 

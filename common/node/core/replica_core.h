@@ -74,7 +74,7 @@ class ReplicaCore final : public CorePort, private io::TurnTask {
   Status MoveToSnapshot() { return snapshots_.MoveAfterStop(*log_, *catch_up_); }
 
   // CorePort.
-  void ReadsWait(int loop, int slot, Micros paused) override;
+  void ReadsWait(int loop, int slot, Micros paused, Micros slack) override;
   void Propose(int loop, std::vector<WriteIntent> intents) override;
   void Withdraw(int loop, std::vector<std::uint64_t> tokens) override;
   void MoveLeader(NodeId to) override;

@@ -199,7 +199,7 @@ TEST_F(ReplicaCoreTest, ACommandThatTakesLongIsAppliedBesideTheLoopAndWhatFollow
 TEST_F(ReplicaCoreTest, FreshnessDoesNotWaitForTheWorker) {
   CommitLarge();
   Answer(replica::ReadGate::UpstreamUp{});
-  Turn([&] { core_->ReadsWait(0, 0, 0); });
+  Turn([&] { core_->ReadsWait(0, 0, 0, 0); });
   ASSERT_FALSE(log_.rounds.empty());
   Answer(replica::ReadGate::UpstreamAnswer{log_.rounds.back(), Index(100)});
   EXPECT_EQ(FreshAsOf(), host_.time.now);

@@ -211,7 +211,9 @@ void Reads::Pace(Time now, Pending& read) {
   const bool spares_leader = now < spare_leader_until_ && !facts_->is_leader;
   read.paced = read.consistency.mode == ReadMode::kLinearizable &&
                !std::holds_alternative<Question>(read.body);
-  if (read.paced) pacer_.Arrived(now, forwarded ? 0 : client.high ^ client.low ^ client.port);
+  const std::uint64_t id = forwarded ? 0 : client.high ^ client.low ^ client.port;
+  if (read.paced) pacer_.Arrived(now, id);
+  slack_until_ = std::min(slack_until_, read.paced && !forwarded ? now + slack_.Take(now, id) : 0);
   pacer_.PacePipelines(spares_leader);
   urgent_ = urgent_ || !read.paced || (forwarded && !spares_leader);
   paused_since_ = std::min(paused_since_, now - read.pacing.paused);
@@ -222,20 +224,19 @@ Time Reads::NextDeadline() const {
 }
 
 void Reads::AskForRound(Time now) {
-  if (!queue_.waiting()) paused_since_ = kNever;
-  const Time due = queue_.waiting() && !urgent_
-                       ? std::min(pacer_.Due(), replica::PausesEndAt(paused_since_))
-                       : 0;
-  const bool held = now < due;
-  paced_until_ = held ? due : kNever;
-  const int slot = held ? -1 : queue_.Close(now);
+  if (!queue_.waiting()) paused_since_ = slack_until_ = kNever;
+  const bool paces = queue_.waiting() && !urgent_;
+  const Time due = paces ? std::min(pacer_.Due(), replica::PausesEndAt(paused_since_)) : 0;
+  paced_until_ = now < due ? due : kNever;
+  const int slot = now < due ? -1 : queue_.Close(now);
   if (slot < 0) return;
   pacer_.Sent(now);
   pacer_.SetWallOffset(io_loop_.wall_offset());
   urgent_ = false;
   if (std::exchange(traced_waits_, false)) TraceRound(slot);
   core_.ReadsWait(options_.loop, slot,
-                  replica::PausedFor(std::exchange(paused_since_, kNever), now));
+                  replica::PausedFor(std::exchange(paused_since_, kNever), now),
+                  std::max<Micros>(std::exchange(slack_until_, kNever) - now, 0));
 }
 
 void Reads::TraceRound(int slot) {

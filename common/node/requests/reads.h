@@ -26,6 +26,7 @@
 #include "common/process/host.h"
 #include "common/replica/read/pacer.h"
 #include "common/replica/read/read_queue.h"
+#include "common/replica/read/read_slack.h"
 
 namespace coppice::api {
 class Meter;
@@ -139,8 +140,10 @@ class Reads {
   replica::ReadQueue queue_;
   Micros shortest_round_ = 0;
   replica::Pacer pacer_;
+  replica::ReadSlack slack_;
   Time spare_leader_until_ = 0;
   Time paused_since_ = kNever;  // of the reads that wait, for replica::PausedFor
+  Time slack_until_ = kNever;   // of the same
   Micros usual_round_ = 0;      // a moving average
   bool urgent_ = false;         // a waiting read is not paced
   Time paced_until_ = kNever;   // kNever: the pacer holds nothing back

@@ -240,6 +240,21 @@ TEST_F(PacedReadsTest, AFewReadsOfManyConnectionsWaitForTheDeadline) {
   EXPECT_EQ(reads->NextDeadline(), kNever);
 }
 
+TEST_F(PacedReadsTest, OnlyTheReadsOfClientsThatReadNowAndThenHaveSlack) {
+  const auto slack_of = [this](std::initializer_list<std::uint16_t> ports) {
+    reads->ServeAsked(clock.now, 0);
+    clock.now += kSecond;
+    for (const std::uint16_t port : ports) AskFrom(port);
+    Turn();
+    return core.slack;
+  };
+  EXPECT_EQ(slack_of({1, 2}), replica::kReadSlackMax);
+  EXPECT_EQ(slack_of({1, 0}), 0) << "a proxy has paced it";
+  EXPECT_EQ(slack_of({1, 99}), 0) << "a new connection";
+  EXPECT_EQ(slack_of({1, 99}), replica::kReadSlackMax);
+  EXPECT_EQ(slack_of({1, 1, 1, 1}), 0);
+}
+
 TEST_F(PacedReadsTest, AForwardedReadIsNotPacedAgain) {
   AskFrom(1);
   AskFrom(0);

@@ -17,9 +17,10 @@ namespace coppice::node {
 // A core that does nothing, for tests of what is asked of it.
 struct NoCore final : CorePort {
   explicit NoCore(std::shared_ptr<EventFeed> its_feed = nullptr) : feed(std::move(its_feed)) {}
-  void ReadsWait(int /*loop*/, int /*slot*/, Micros its_paused) override {
+  void ReadsWait(int /*loop*/, int /*slot*/, Micros its_paused, Micros its_slack) override {
     ++rounds;
     paused = its_paused;
+    slack = its_slack;
   }
   void ReadLeaseWanted() override { ++leases_wanted; }
   void Propose(int /*loop*/, std::vector<WriteIntent> intents) override {
@@ -42,6 +43,7 @@ struct NoCore final : CorePort {
   int awaited = 0;
   int orders = 0;
   Micros paused = 0;  // of the last round
+  Micros slack = 0;   // likewise
   int rounds = 0;
   int leases_wanted = 0;
   std::vector<WriteIntent> proposed;

@@ -185,7 +185,7 @@ class GateSim {
     }
     if (slot < 0) return;
     At(now_ + rng_.Between(0, 30), [this, i, loop, slot] {
-      Step(i, ReadGate::LocalWaiting{loop, slot});
+      Step(i, ReadGate::LocalWaiting{loop, slot, 0, rng_.Between(0, kReadSlackMax)});
     });
   }
 

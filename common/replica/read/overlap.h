@@ -20,6 +20,8 @@ constexpr Time NextOverlapAt(Time oldest, Time newest) {
 // The most that all hops together hold a read so that it shares a round. Each tells the next how
 // much of it is used.
 constexpr Micros kReadPauseMax = 5 * kMillisecond;
+// The most of it that a read's slack may be (ReadSlack).
+constexpr Micros kReadSlackMax = 2 * kMillisecond;
 
 // `since` is when the first read of a batch arrived, less its earlier pauses; kNever without reads.
 constexpr Time PausesEndAt(Time since) {

@@ -18,6 +18,8 @@ constexpr int kChildRoundsMax = kUnpacedIdleRounds + kUnpacedRounds;  // that wa
 constexpr std::size_t kAnsweredMax = 64;
 constexpr Micros kRetryMax = 1 * kSecond;
 constexpr Micros kFirstRoundInterval = 100 * kMillisecond;
+// The gap seldom stays at its maximum. At half of that, reads can still use all of kReadSlackMax.
+constexpr int kSlackGaps = 8;
 constexpr int kLostElectionTimeouts = 3;
 
 }  // namespace
@@ -59,6 +61,8 @@ void ReadGate::On(Time now, const LocalWaiting& in, Output& /*out*/) {
   waiting_.loops.push_back(in);
   waiting_.urgent = true;
   paused_since_ = std::min(paused_since_, now - in.paused);
+  // The little slack of closed-loop clients is not worth a timer.
+  slack_until_ = std::min(slack_until_, in.slack < config_.gap_max ? 0 : now + in.slack);
 }
 
 void ReadGate::On(Time now, const ChildRound& in, Output& out) {
@@ -76,6 +80,7 @@ void ReadGate::On(Time now, const ChildRound& in, Output& out) {
     relaxed_since_ = std::min(relaxed_since_, now);
   } else {
     waiting_.urgent = true;
+    slack_until_ = 0;
     paused_since_ = std::min(paused_since_, now - in.paused);
   }
 }
@@ -224,7 +229,7 @@ Time ReadGate::SendDue() const {
   if (!up_) return kNever;
   Time due = RefreshDue();
   if (waiting_.urgent) {
-    due = std::min({due, last_sent_ + gap_, PausesEndAt(paused_since_)});
+    due = std::min({due, std::max(last_sent_ + gap_, SlackEndsAt()), PausesEndAt(paused_since_)});
   } else if (!waiting_.children.empty()) {
     due = std::min(due, relaxed_since_ + config_.merge_window);
   }
@@ -234,6 +239,11 @@ Time ReadGate::SendDue() const {
   }
   for (const Round& round : rounds_) due = std::min(due, round.retry_at);
   return std::max(due, hold_until_);
+}
+
+// The gap grows only while rounds overlap, so a lone reader keeps its slack.
+Time ReadGate::SlackEndsAt() const {
+  return std::min(slack_until_, last_sent_ + kSlackGaps * gap_);
 }
 
 Time ReadGate::RefreshDue() const {
@@ -290,7 +300,7 @@ void ReadGate::Send(Time now, Output& out) {
                      .witnessed = witnessed,
                      .retry_at = now + patience,
                      .members = std::exchange(waiting_, Members())});
-  relaxed_since_ = kNever;
+  relaxed_since_ = slack_until_ = kNever;
   last_sent_ = now;
 }
 

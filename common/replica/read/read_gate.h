@@ -44,6 +44,8 @@ struct ReadGateConfig {
 // - a round that only keeps this node fresh is in no hurry, and holds up none that somebody
 //   waits for;
 // - the gap between rounds never holds a read beyond kReadPauseMax, earlier hops included;
+// - the gap is longer only while all that waits are local reads with slack, so no two hops
+//   lengthen it for one read;
 // - a round has a witness only if all that is in it came from that voter. Such a round says nothing
 //   about this node's freshness or other rounds, as the witness spoke before the round left.
 //
@@ -61,6 +63,7 @@ class ReadGate {
     int loop = 0;        // that list closed
     int slot = 0;
     Micros paused = 0;  // of kReadPauseMax
+    Micros slack = 0;   // for how much longer all of them may wait for other reads (ReadSlack)
   };
   struct ChildRound {
     std::uint64_t child = 0;     // connection
@@ -191,6 +194,7 @@ class ReadGate {
   void ServeApplied(Output& out);
   void Send(Time now, Output& out);
   Time SendDue() const;
+  Time SlackEndsAt() const;
   Time RefreshDue() const;
   Time LostAt() const;
 
@@ -201,6 +205,7 @@ class ReadGate {
   Members waiting_;
   Time relaxed_since_ = kNever;
   Time paused_since_ = kNever;      // of the urgent members that wait, for PausedFor
+  Time slack_until_ = kNever;       // of the local reads that wait
   std::vector<Round> rounds_;       // in flight, oldest first
   std::vector<Answered> answered_;  // local batches that wait for apply
   Index applied_;
