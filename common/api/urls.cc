@@ -126,7 +126,13 @@ Status Split(std::string_view flag, std::string_view text, Each each) {
     begin = end + 1;
     if (element.empty()) continue;
     any = true;
-    COPPICE_RETURN_IF_ERROR(each(element));
+    Status status = each(element);
+    if (status.ok()) continue;
+    if (WithoutPassword(text) == text) return status;
+    // A comma in a password ends the element early, so the error may quote a part of it.
+    std::string problem(kNoUserInUrl);
+    if (text.find('?') < text.rfind('@')) problem += ", and write an option's @ as %40";
+    return Invalid(flag, text, problem);
   }
   return any ? OkStatus() : Invalid(flag, text, "the list of addresses is empty");
 }
@@ -155,14 +161,12 @@ StatusOr<Url> ParseUrl(std::string_view flag, std::string_view text) {
 
 StatusOr<std::vector<Url>> ParseUrls(std::string_view flag, std::string_view text) {
   std::vector<Url> urls;
-  const Status status = Split(flag, text, [&](std::string_view element) -> Status {
+  COPPICE_RETURN_IF_ERROR(Split(flag, text, [&](std::string_view element) -> Status {
     COPPICE_ASSIGN_OR_RETURN(Url url, ParseUrl(flag, element));
     AddUnlessRepeated(urls, url, url);
     return OkStatus();
-  });
-  if (status.ok()) return urls;
-  // A comma or slash in a password ends the URL or its host early.
-  return WithoutPassword(text) == text ? status : Invalid(flag, text, kNoUserInUrl);
+  }));
+  return urls;
 }
 
 StatusOr<std::vector<ListenUrl>> ParseListenUrls(std::string_view flag, std::string_view text,

@@ -35,6 +35,20 @@ std::size_t PrintablePrefix(std::string_view bytes) {
   return point >= kLeast[size] && IsPrintableCodePoint(point) ? size : 0;
 }
 
+// Finds the last @ in a list of URLs that is not in the path of a socket or a directory.
+std::size_t LastAtOutsidePaths(std::string_view list) {
+  while (true) {
+    const std::size_t at = list.rfind('@');
+    if (at == std::string_view::npos) return at;
+    const std::size_t begin = list.rfind(',', at) + 1;  // 0 without a comma
+    const std::string_view url = list.substr(list.find_first_not_of(' ', begin));
+    if (!url.starts_with("unix:/") && !url.starts_with("unixs:/") && !url.starts_with("file:///")) {
+      return at;
+    }
+    list = list.substr(0, begin);
+  }
+}
+
 }  // namespace
 
 std::string Printable(std::string_view bytes) {
@@ -50,7 +64,7 @@ std::string Printable(std::string_view bytes) {
 }
 
 std::string WithoutPassword(std::string_view text) {
-  const std::size_t at = text.rfind('@');
+  const std::size_t at = LastAtOutsidePaths(text);
   if (at == std::string_view::npos || text.find(':') > at) return std::string(text);
   return std::string("***").append(text.substr(at));
 }

@@ -30,5 +30,18 @@ TEST(Printable, EscapesCannotBeForged) {
   EXPECT_EQ(Printable(R"(\x1b")"), R"(\\x1b\")");
 }
 
+TEST(WithoutPassword, KeepsThePathOfASocketOrDirectory) {
+  for (const char* text : {"unix:///run/coppice@1.sock?consistency=x", "file:///srv/coppice@1",
+                           "http://a:1, unixs://b@1,unix:/c@2,http://d"}) {
+    EXPECT_EQ(WithoutPassword(text), text);
+  }
+}
+
+TEST(WithoutPassword, HidesAPasswordBesideAPath) {
+  EXPECT_EQ(WithoutPassword("http://ann:se,cret@a:1,unix:///b@1"), "***@a:1,unix:///b@1");
+  EXPECT_EQ(WithoutPassword("unix:///b@1,http://ann:se,cret@a:1"), "***@a:1");
+  EXPECT_EQ(WithoutPassword("unix:secret@a:1"), "***@a:1");
+}
+
 }  // namespace
 }  // namespace coppice

@@ -2,6 +2,7 @@
 
 #include <fmt/format.h>
 
+#include "common/base/printable.h"
 #include "common/process/flags/flag_values.h"
 
 namespace coppice::proxy {
@@ -32,7 +33,7 @@ StatusOr<api::Url> GivenFlags::ListenerUrl(std::string_view flag, std::string_vi
 StatusOr<std::vector<api::Url>> GivenFlags::Endpoints() const {
   std::string list;  // grpc-proxy accumulates a repeated flag
   for (const process::Setting& setting : settings_) {
-    if (setting.flag == "--endpoints") list += setting.value + ",";
+    if (setting.flag == "--endpoints") list += (list.empty() ? "" : ",") + setting.value;
   }
   std::vector<std::string> addresses = process::SplitListValue(list);
   if (addresses.empty()) addresses = {"127.0.0.1"};
@@ -46,6 +47,8 @@ StatusOr<std::vector<api::Url>> GivenFlags::Endpoints() const {
         url = std::move(with_port);
       }
     }
+    // A comma in a password ends the address early, so only the whole list's error hides it.
+    if (!url.ok() && WithoutPassword(list) != list) return api::ParseUrls("--endpoints", list);
     COPPICE_ASSIGN_OR_RETURN(urls.emplace_back(), std::move(url));
   }
   return urls;

@@ -413,7 +413,7 @@ std::string CommandLine::Apply(const std::vector<Setting>& settings) const {
       return fmt::format("{}: {} has no unit; add one, as in 500ms, 90s, 12h or 30d",
                          setting.origin, setting.value);
     }
-    const std::string error = flag.parse(setting.value);
+    const std::string error = ErrorWithoutPassword(flag.parse(setting.value), setting.value);
     if (!error.empty()) return fmt::format("{}: {}", setting.origin, error);
   }
   return {};

@@ -14,6 +14,7 @@
 #include "absl/strings/str_split.h"
 #include "absl/strings/strip.h"
 #include "common/base/duration.h"
+#include "common/base/printable.h"
 #include "common/base/status.h"
 #include "common/base/stray_text.h"
 
@@ -141,8 +142,14 @@ bool SameFlagValue(std::string_view known, std::string_view given) {
 }
 
 std::string InvalidValue(std::string_view value, std::string_view expected) {
-  return fmt::format("\"{}\" is not {}{}", absl::CHexEscape(ToAbsl(value)), expected,
+  return fmt::format("\"{}\" is not {}{}", absl::CHexEscape(WithoutPassword(value)), expected,
                      StrayCharactersHint("it", TrimValue(value)));
+}
+
+std::string ErrorWithoutPassword(std::string error, std::string_view value) {
+  const std::string shown = WithoutPassword(value);
+  if (error.empty() || shown == value || error.find(shown) != std::string::npos) return error;
+  return fmt::format("\"{}\": this flag takes no user name or password; remove them", shown);
 }
 
 }  // namespace coppice::process

@@ -44,4 +44,8 @@ bool SameFlagValue(std::string_view known, std::string_view given);
 // Returns the error text `"VALUE" is not EXPECTED`, and names a stray character such as a BOM.
 std::string InvalidValue(std::string_view value, std::string_view expected);
 
+// Returns a parser's `error` about `value`, or replaces it if it may quote a part of a password, as
+// after splitting the value at a comma. An empty error stays empty.
+std::string ErrorWithoutPassword(std::string error, std::string_view value);
+
 }  // namespace coppice::process

@@ -130,7 +130,15 @@ REFUSED = {
                       "http://ann:hidden,hidden/@127.0.0.1:1")),
         *((Config(f"--archive=s3://key:{secret}@bucket/prefix", roles=("learner",)), "--archive-credentials-file")
           for secret in ("hidden", "hidden/hidden")),
-        (Config("--listen-client-urls=http://ann:hidden@127.0.0.1:1"), "no user name or password")],
+        *((Config(f"{flag}http://ann:{secret}@127.0.0.1:1", roles=VOTER), "no user name or password")
+          for flag in ("--listen-client-urls=", "--listen-client-http-urls=", "--initial-cluster=n=",
+                       "--host-whitelist=")
+          for secret in ("hidden", "hidden,hidden", "1?hidden=hidden")),
+        (Config("--listen-client-urls=URL?namespace=a@b/&zoen=c"), "write an option's @ as %40"),
+        (Config("--endpoints=ann:hidden,hidden@127.0.0.1:1", roles=PROXY), "no user name or password"),
+        (Config("--cors=http://ann:hidden/hidden,hidden@127.0.0.1:1"), "no user name or password"),
+        (Config("--enable-distributed-tracing --distributed-tracing-address=ann:hidden@127.0.0.1:1"),
+         "is not HOST:PORT")],
     "certificate checks that cannot apply": [
         (Config(f"{CERT} --trusted-ca-file={CA}"), "change --listen-client-urls to https://"),
         (Config(f"{PEER_CERT} --peer-trusted-ca-file={CA}"), "change the peer URLs to https://"),
