@@ -8,7 +8,10 @@
 #include <utility>
 
 #include "absl/time/time.h"
+#include "client/renewer.h"
 #include "common/base/check.h"
+#include "common/base/printable.h"
+#include "common/base/thread.h"
 
 namespace coppice::client {
 namespace {
@@ -38,7 +41,7 @@ Driver::Driver(const CoreOptions& options, const std::vector<std::string>& endpo
   for (const std::string& endpoint : endpoints) {
     stubs_.push_back(std::make_unique<const Stubs>(endpoint, tls));
   }
-  timer_ = std::thread([this] { RunTimer(); });
+  timer_ = TryStartThread([this] { RunTimer(); });
 }
 
 Driver::~Driver() {
@@ -48,12 +51,18 @@ Driver::~Driver() {
     closing_ = true;
     timer_changed_.Signal();
   }
-  timer_.join();
+  if (timer_.joinable()) timer_.join();
 }
 
 void Driver::Start(Begin begin, Mailbox& mailbox) {
   absl::MutexLock lock(&mutex_);
   begin.id = mailbox.id = ++last_id_;
+  // The constructor cannot report that the system refused the thread.
+  if (!timer_.joinable()) timer_ = TryStartThread([this] { RunTimer(); });
+  if (!timer_.joinable()) {
+    mailbox.effects.emplace_back(Finish{begin.id, Outcome::kNotDone, ThreadRefused("time calls")});
+    return;
+  }
   mailboxes_.emplace(begin.id, &mailbox);
   StepLocked(begin);
 }
@@ -157,9 +166,10 @@ Failed FailedBy(const Send& send, const grpc::Status& status, const Stubs& stubs
 }
 
 Failed NotConnected(const Send& send, const Stubs& stubs) {
-  return {send.id, send.attempt,
-          MakeStatus(StatusCode::kUnavailable, "cannot connect to " + stubs.endpoint),
-          /*not_sent=*/true, /*unreached=*/true};
+  return {
+      send.id, send.attempt,
+      MakeStatus(StatusCode::kUnavailable, "cannot connect to " + WithoutPassword(stubs.endpoint)),
+      /*not_sent=*/true, /*unreached=*/true};
 }
 
 }  // namespace coppice::client

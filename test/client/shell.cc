@@ -38,13 +38,15 @@ Answer Plain(const Status& status) {
 
 class Shell {
  public:
-  explicit Shell(const ClientOptions& options) : client_(options), leases_(client_) {}
+  explicit Shell(const ClientOptions& options)
+      : options_(options), client_(options), leases_(client_) {}
 
   Answer Run(const std::string& line) {
     words_ = std::istringstream(line);
     const std::string object = Word();
     const std::string verb = Word();
     if (object == "threads") return std::to_string(refuses_threads = verb == "refuse");
+    if (object == "other") return OnOtherClient(verb);
     if (object == "lease") return OnLease(verb);
     if (object == "session") return OnSession(verb);
     if (object == "leader") return OnLeader(verb, Word());
@@ -84,6 +86,18 @@ class Shell {
       options.stop = stop_.get_token();
     }
     return options;
+  }
+
+  Answer OnOtherClient(const std::string& verb) {
+    if (verb == "create") {
+      other_.emplace(options_);
+      return "";
+    }
+    if (verb == "list") return Plain(Leases(*other_).List().status());
+    const auto watcher = other_->Watch({});
+    etcdserverpb::WatchResponse response;
+    watcher->Next(response);
+    return Plain(watcher->status());
   }
 
   Answer OnLease(const std::string& verb) {
@@ -194,7 +208,9 @@ class Shell {
     return std::to_string(good);
   }
 
+  const ClientOptions options_;
   Client client_;
+  std::optional<Client> other_;
   Leases leases_;
   std::unique_ptr<Session> session_;
   std::map<std::string, Mutex> mutexes_;

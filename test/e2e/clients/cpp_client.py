@@ -184,7 +184,12 @@ def a_refused_thread_is_an_error_and_leaves_no_key(scene):
         shell.fails(command, "RESOURCE_EXHAUSTED: cannot start a thread")
     harness.eventually(lambda: not scene.keys("threads/"))
     shell.fails("session open 600", "RESOURCE_EXHAUSTED: cannot start a thread")
+    shell.ok("other create")
+    for command in ("other list", "other watch"):
+        shell.fails(command, "RESOURCE_EXHAUSTED: cannot start a thread")
+    shell.ok("other create")
     shell.ok("threads allow")
+    shell.ok("other list")
     shell.ok("mutex lock threads")
 
 
