@@ -27,12 +27,19 @@ constexpr std::chrono::milliseconds kLook(50);
 constexpr const char* kLockExpired = "session expired";
 constexpr const char* kElectionExpired = "elect: session expired";
 
-// 0: a signal ends the process, which gives up its place. 1: it is waited for. 2: it has come.
-std::atomic<int> g_signal{0};
+// `timeout` signals its child and then its whole group. Such a repetition is not a second signal.
+constexpr Micros kSignalEchoMax = 100 * kMillisecond;
+
+// Until the lock is held, a signal ends the process, which gives up its place. After that, the
+// first signal lets it revoke the lease, and a second one ends it.
+std::atomic<bool> g_held{false};
+std::atomic<Time> g_signaled_at{kNever};
 
 void OnSignal(int number) {
-  int waited = 1;
-  if (!g_signal.compare_exchange_strong(waited, 2)) _exit(128 + number);
+  const Time now = client::Now();
+  Time first = kNever;
+  if (g_held && g_signaled_at.compare_exchange_strong(first, now)) return;
+  if (!g_held || now - first > kSignalEchoMax) _exit(128 + number);
 }
 
 // The terminal sends Ctrl-C to the command too, and an interactive one may take any number of them.
@@ -159,7 +166,7 @@ Outcome ShowKey(Context& context, const std::string& key, const char* if_gone) {
 
 // Until a signal comes, or the lease is lost.
 Outcome Hold(const KeptLease& lease, const char* if_lost) {
-  while (g_signal != 2 && !lease.lost()) std::this_thread::sleep_for(kLook);
+  while (g_signaled_at == kNever && !lease.lost()) std::this_thread::sleep_for(kLook);
   return lease.lost() ? Outcome(Error(if_lost)) : Outcome();
 }
 
@@ -237,7 +244,7 @@ class LockCommand final : public Command {
                            });
     if (lease.lost()) return Error(kLockExpired);
     if (failed) return failed;
-    g_signal = 1;
+    g_held = true;
     if (!command_.empty()) return RunUnderLock(context, lease, lock, command_);
     if (Outcome gone = ShowKey(context, lock.key(), "lock lost on init")) return gone;
     return Hold(lease, kLockExpired);
@@ -281,7 +288,7 @@ class ElectCommand final : public Command {
                            });
     if (lease.lost()) return Error(kElectionExpired);
     if (failed) return failed;
-    g_signal = 1;
+    g_held = true;
     if (Outcome gone = ShowKey(context, elected.leader().key(), kElectionExpired)) return gone;
     return Hold(lease, kElectionExpired);
   }

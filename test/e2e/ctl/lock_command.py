@@ -88,6 +88,24 @@ def a_command_outlasts_its_ttl_and_may_leave_a_daemon(_cluster, voter, proxy):
     eventually(Path("lived").exists)
 
 
+def a_repeated_signal_still_releases_the_lock(_cluster, voter, proxy):
+    """`timeout` sends its signal twice. Here they are two signals, which the kernel cannot merge."""
+    for line in ("lock --ttl=3600 echoed", "elect echoed me"):
+        with proxy.background(line) as holder:
+            holder.expect("echoed/")
+            for number in (signal.SIGSTOP, signal.SIGTERM, signal.SIGINT, signal.SIGCONT):
+                holder.process.send_signal(number)
+            assert holder.process.wait(harness.WAIT_S) == 0
+        assert not voter.ok("get --prefix echoed/")
+
+
+def a_second_signal_ends_the_holder_and_its_command(_cluster, _voter, proxy):
+    with working(proxy, "insisted", 3600) as holder:
+        eventually(lambda: holder.process.terminate() or holder.process.poll() is not None)
+        assert holder.returncode == 128 + signal.SIGTERM
+        eventually(lambda: not works())
+
+
 def the_terminal_belongs_to_the_command(_cluster, voter, proxy):
     prompt = "import sys\nwhile True:\n try: print('got', input('ask>').upper())\n except KeyboardInterrupt: pass"
     Path("prompt.py").write_text(prompt)
@@ -123,6 +141,7 @@ def main():
         voter, proxy = (Tool(cluster.node(name).client) for name in ("v1", "p1"))
         results.each((a_revocation_or_delete_stops_it_before_the_next_renewal, a_killed_holder_takes_its_command_along,
                       a_command_outlasts_its_ttl_and_may_leave_a_daemon, the_terminal_belongs_to_the_command,
+                      a_repeated_signal_still_releases_the_lock, a_second_signal_ends_the_holder_and_its_command,
                       a_suspended_holder_still_stops_its_command, the_command_ends_before_the_next_holder_starts),
                      cluster, voter, proxy, through=in_a_new_folder)
     return results.close()
