@@ -187,19 +187,18 @@ class FieldsPrinter final : public Printer {
     Field("RaftTerm", header.raft_term());
   }
   void Kv(std::string_view prefix, const mvccpb::KeyValue& kv) const {
-    const auto name = [&](std::string_view field) { return fmt::format("{}{}", prefix, field); };
-    Field(name("Key"), Quote(kv.key()));
-    Field(name("CreateRevision"), kv.create_revision());
-    Field(name("ModRevision"), kv.mod_revision());
-    Field(name("Version"), kv.version());
-    Field(name("Value"), Quote(kv.value()));
-    LeaseId(name("Lease"), kv.lease());
+    fmt::print(
+        "\"{0}Key\" : {1}\n\"{0}CreateRevision\" : {2}\n\"{0}ModRevision\" : {3}\n"
+        "\"{0}Version\" : {4}\n\"{0}Value\" : {5}\n\"{0}Lease\" : {6}\n",
+        prefix, Quote(kv.key()), kv.create_revision(), kv.mod_revision(), kv.version(),
+        Quote(kv.value()), LeaseText(kv.lease()));
   }
   void MemberId(std::string_view name, std::uint64_t id) const {
     Field(name, hex_ ? fmt::format("{:x}", id) : std::to_string(id));
   }
-  void LeaseId(std::string_view name, std::int64_t id) const {
-    Field(name, hex_ ? fmt::format("{:016x}", id) : std::to_string(id));
+  void LeaseId(std::string_view name, std::int64_t id) const { Field(name, LeaseText(id)); }
+  std::string LeaseText(std::int64_t id) const {
+    return hex_ ? fmt::format("{:016x}", id) : std::to_string(id);
   }
 
   const bool hex_;

@@ -4,6 +4,7 @@
 
 #include "absl/strings/str_replace.h"
 #include "client/ctl/attach_text.h"
+#include "client/ctl/json_stream.h"
 #include "client/ctl/printer.h"
 #include "client/ctl/text.h"
 
@@ -39,74 +40,10 @@ Json ToJson(const etcdserverpb::ResponseHeader& header) {
   return out;
 }
 
-Json ToJson(const mvccpb::KeyValue& kv) {
-  Json out = Json::object();
-  SetBytes(out, "key", kv.key());
-  Set(out, "create_revision", kv.create_revision());
-  Set(out, "mod_revision", kv.mod_revision());
-  Set(out, "version", kv.version());
-  SetBytes(out, "value", kv.value());
-  Set(out, "lease", kv.lease());
-  return out;
-}
-
 template <typename Reply>
 Json WithHeader(const Reply& reply) {
   Json out = Json::object();
   if (reply.has_header()) out["header"] = ToJson(reply.header());
-  return out;
-}
-
-Json ToJson(const etcdserverpb::PutResponse& reply) {
-  Json out = WithHeader(reply);
-  if (reply.has_prev_kv()) out["prev_kv"] = ToJson(reply.prev_kv());
-  return out;
-}
-
-Json ToJson(const etcdserverpb::RangeResponse& reply) {
-  Json out = WithHeader(reply);
-  for (const auto& kv : reply.kvs()) out["kvs"].push_back(ToJson(kv));
-  Set(out, "more", reply.more());
-  Set(out, "count", reply.count());
-  return out;
-}
-
-Json ToJson(const etcdserverpb::DeleteRangeResponse& reply) {
-  Json out = WithHeader(reply);
-  Set(out, "deleted", reply.deleted());
-  for (const auto& kv : reply.prev_kvs()) out["prev_kvs"].push_back(ToJson(kv));
-  return out;
-}
-
-Json ToJson(const etcdserverpb::TxnResponse& reply) {
-  Json out = WithHeader(reply);
-  Set(out, "succeeded", reply.succeeded());
-  for (const auto& op : reply.responses()) {
-    Json one = Json::object();
-    if (op.has_response_range()) one["response_range"] = ToJson(op.response_range());
-    if (op.has_response_put()) one["response_put"] = ToJson(op.response_put());
-    if (op.has_response_delete_range()) {
-      one["response_delete_range"] = ToJson(op.response_delete_range());
-    }
-    if (op.has_response_txn()) one["response_txn"] = ToJson(op.response_txn());
-    out["responses"].push_back({{"Response", one}});
-  }
-  return out;
-}
-
-Json ToJson(const etcdserverpb::WatchResponse& reply) {
-  Json out = {{"Header", ToJson(reply.header())}, {"Events", nullptr}};
-  for (const auto& event : reply.events()) {
-    Json one = Json::object();
-    Set(one, "type", static_cast<int>(event.type()));
-    if (event.has_kv()) one["kv"] = ToJson(event.kv());
-    if (event.has_prev_kv()) one["prev_kv"] = ToJson(event.prev_kv());
-    out["Events"].push_back(one);
-  }
-  out["CompactRevision"] = reply.compact_revision();
-  out["Canceled"] = reply.canceled();
-  out["Created"] = reply.created();
-  out["CancelReason"] = reply.cancel_reason();
   return out;
 }
 
@@ -123,23 +60,6 @@ Json ToJson(const etcdserverpb::LeaseKeepAliveResponse& reply) {
   Json out = ToJson(reply.header());
   out["ID"] = reply.id();
   out["TTL"] = reply.ttl();
-  return out;
-}
-
-Json ToJson(const etcdserverpb::LeaseTimeToLiveResponse& reply) {
-  Json out = ToJson(reply.header());
-  out["id"] = reply.id();
-  out["ttl"] = reply.ttl();
-  out["granted-ttl"] = reply.grantedttl();
-  out["keys"] = nullptr;
-  for (const auto& key : reply.keys()) out["keys"].push_back(Base64(key));
-  return out;
-}
-
-Json ToJson(const etcdserverpb::LeaseLeasesResponse& reply) {
-  Json out = ToJson(reply.header());
-  out["leases"] = Json::array();
-  for (const auto& lease : reply.leases()) out["leases"].push_back({{"id", lease.id()}});
   return out;
 }
 
@@ -246,14 +166,132 @@ Json ToJson(const coppice::AttachStatusResponse& reply) {
           {"etcd_members", reply.etcd_members()}};
 }
 
-Outcome Show(const Json& json) {
+std::string JsonText(const Json& json) {
   const std::string text = json.dump(-1, ' ', false, Json::error_handler_t::replace);
   // Go also escapes these characters, which can occur only inside strings.
-  fmt::print("{}\n", absl::StrReplaceAll(text, {{"<", "\\u003c"},
-                                                {">", "\\u003e"},
-                                                {"&", "\\u0026"},
-                                                {"\u2028", "\\u2028"},
-                                                {"\u2029", "\\u2029"}}));
+  return absl::StrReplaceAll(text, {{"<", "\\u003c"},
+                                    {">", "\\u003e"},
+                                    {"&", "\\u0026"},
+                                    {"\u2028", "\\u2028"},
+                                    {"\u2029", "\\u2029"}});
+}
+
+Outcome Show(const Json& json) {
+  fmt::print("{}\n", JsonText(json));
+  return {};
+}
+
+// Replies that list keys or leases are streamed. Each StreamFields adds the members of an object.
+
+void StreamFields(JsonStream& out, const Json& object) {
+  for (const auto& [name, value] : object.items()) out.Add(name, JsonText(value));
+}
+
+template <typename Message>
+void StreamObject(JsonStream& out, std::string_view name, const Message& message);
+
+template <typename Messages>
+void StreamArray(JsonStream& out, std::string_view name, const Messages& messages) {
+  out.Open(name, "[");
+  for (const auto& message : messages) StreamObject(out, "", message);
+  out.Close(']');
+}
+
+void StreamFields(JsonStream& out, const mvccpb::KeyValue& kv) {
+  if (!kv.key().empty()) out.AddBase64("key", kv.key());
+  if (kv.create_revision() != 0) out.AddNumber("create_revision", kv.create_revision());
+  if (kv.mod_revision() != 0) out.AddNumber("mod_revision", kv.mod_revision());
+  if (kv.version() != 0) out.AddNumber("version", kv.version());
+  if (!kv.value().empty()) out.AddBase64("value", kv.value());
+  if (kv.lease() != 0) out.AddNumber("lease", kv.lease());
+}
+
+void StreamFields(JsonStream& out, const etcdserverpb::PutResponse& reply) {
+  StreamFields(out, WithHeader(reply));
+  if (reply.has_prev_kv()) StreamObject(out, "prev_kv", reply.prev_kv());
+}
+
+void StreamFields(JsonStream& out, const etcdserverpb::RangeResponse& reply) {
+  StreamFields(out, WithHeader(reply));
+  if (!reply.kvs().empty()) StreamArray(out, "kvs", reply.kvs());
+  if (reply.more()) out.Add("more", "true");
+  if (reply.count() != 0) out.AddNumber("count", reply.count());
+}
+
+void StreamFields(JsonStream& out, const etcdserverpb::DeleteRangeResponse& reply) {
+  StreamFields(out, WithHeader(reply));
+  if (reply.deleted() != 0) out.AddNumber("deleted", reply.deleted());
+  if (!reply.prev_kvs().empty()) StreamArray(out, "prev_kvs", reply.prev_kvs());
+}
+
+void StreamFields(JsonStream& out, const etcdserverpb::ResponseOp& op) {
+  out.Open("Response", "{");
+  if (op.has_response_range()) StreamObject(out, "response_range", op.response_range());
+  if (op.has_response_put()) StreamObject(out, "response_put", op.response_put());
+  if (op.has_response_delete_range()) {
+    StreamObject(out, "response_delete_range", op.response_delete_range());
+  }
+  if (op.has_response_txn()) StreamObject(out, "response_txn", op.response_txn());
+  out.Close('}');
+}
+
+void StreamFields(JsonStream& out, const etcdserverpb::TxnResponse& reply) {
+  StreamFields(out, WithHeader(reply));
+  if (reply.succeeded()) out.Add("succeeded", "true");
+  if (!reply.responses().empty()) StreamArray(out, "responses", reply.responses());
+}
+
+void StreamFields(JsonStream& out, const mvccpb::Event& event) {
+  if (event.type() != 0) out.AddNumber("type", event.type());
+  if (event.has_kv()) StreamObject(out, "kv", event.kv());
+  if (event.has_prev_kv()) StreamObject(out, "prev_kv", event.prev_kv());
+}
+
+void StreamFields(JsonStream& out, const etcdserverpb::WatchResponse& reply) {
+  out.Add("Header", JsonText(ToJson(reply.header())));
+  if (reply.events().empty()) {
+    out.Add("Events", "null");
+  } else {
+    StreamArray(out, "Events", reply.events());
+  }
+  out.AddNumber("CompactRevision", reply.compact_revision());
+  out.Add("Canceled", reply.canceled() ? "true" : "false");
+  out.Add("Created", reply.created() ? "true" : "false");
+  out.Add("CancelReason", JsonText(reply.cancel_reason()));
+}
+
+void StreamFields(JsonStream& out, const etcdserverpb::LeaseTimeToLiveResponse& reply) {
+  StreamFields(out, ToJson(reply.header()));
+  out.AddNumber("id", reply.id());
+  out.AddNumber("ttl", reply.ttl());
+  out.AddNumber("granted-ttl", reply.grantedttl());
+  if (reply.keys().empty()) return out.Add("keys", "null");
+  out.Open("keys", "[");
+  for (const std::string& key : reply.keys()) out.AddBase64("", key);
+  out.Close(']');
+}
+
+void StreamFields(JsonStream& out, const etcdserverpb::LeaseStatus& lease) {
+  out.AddNumber("id", lease.id());
+}
+
+void StreamFields(JsonStream& out, const etcdserverpb::LeaseLeasesResponse& reply) {
+  StreamFields(out, ToJson(reply.header()));
+  StreamArray(out, "leases", reply.leases());
+}
+
+template <typename Message>
+void StreamObject(JsonStream& out, std::string_view name, const Message& message) {
+  out.Open(name, "{");
+  StreamFields(out, message);
+  out.Close('}');
+}
+
+template <typename Reply>
+Outcome Stream(const Reply& reply) {
+  JsonStream out;
+  StreamObject(out, "", reply);
+  out.Finish();
   return {};
 }
 
@@ -261,13 +299,11 @@ class JsonPrinter final : public Printer {
  public:
   explicit JsonPrinter(bool hex) : hex_(hex) {}
 
-  Outcome Put(const etcdserverpb::PutResponse& reply) override { return Show(ToJson(reply)); }
-  Outcome Get(const etcdserverpb::RangeResponse& reply) override { return Show(ToJson(reply)); }
-  Outcome Del(const etcdserverpb::DeleteRangeResponse& reply) override {
-    return Show(ToJson(reply));
-  }
-  Outcome Txn(const etcdserverpb::TxnResponse& reply) override { return Show(ToJson(reply)); }
-  Outcome Watch(const etcdserverpb::WatchResponse& reply) override { return Show(ToJson(reply)); }
+  Outcome Put(const etcdserverpb::PutResponse& reply) override { return Stream(reply); }
+  Outcome Get(const etcdserverpb::RangeResponse& reply) override { return Stream(reply); }
+  Outcome Del(const etcdserverpb::DeleteRangeResponse& reply) override { return Stream(reply); }
+  Outcome Txn(const etcdserverpb::TxnResponse& reply) override { return Stream(reply); }
+  Outcome Watch(const etcdserverpb::WatchResponse& reply) override { return Stream(reply); }
   Outcome LeaseGrant(const etcdserverpb::LeaseGrantResponse& reply) override {
     return Show(ToJson(reply));
   }
@@ -278,11 +314,9 @@ class JsonPrinter final : public Printer {
     return Show(ToJson(reply));
   }
   Outcome LeaseTimeToLive(const etcdserverpb::LeaseTimeToLiveResponse& reply, bool) override {
-    return Show(ToJson(reply));
+    return Stream(reply);
   }
-  Outcome Leases(const etcdserverpb::LeaseLeasesResponse& reply) override {
-    return Show(ToJson(reply));
-  }
+  Outcome Leases(const etcdserverpb::LeaseLeasesResponse& reply) override { return Stream(reply); }
   Outcome Members(const etcdserverpb::MemberListResponse& reply) override {
     return Show(MembersJson(reply, hex_));
   }

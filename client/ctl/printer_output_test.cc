@@ -145,6 +145,63 @@ TEST(PinnedOutput, TxnAndWatchInJson) {
                 "\"CancelReason\":\"\\u003c\\u0026\\u003e\"}\n");
 }
 
+TEST(PinnedOutput, KeysWithEmptyFieldsAndOddBytes) {
+  auto range = ReplyAt<etcdserverpb::RangeResponse>(7);
+  mvccpb::KeyValue& kv = *range.add_kvs();
+  kv.set_key(std::string("\0\xff<", 3));
+  kv.set_create_revision(2);
+  kv.set_mod_revision(3);
+  kv.set_version(4);
+  kv.set_value("\"\u00e9\n\xc3");
+  kv.set_lease(-26);
+  const auto get = [&](Printer& printer) { return printer.Get(range); };
+  EXPECT_EQ(Printed("simple", get, true), "\\x00\\xff\\x3c\n\\x22\\xc3\\xa9\\x0a\\xc3\n");
+  EXPECT_EQ(Printed("fields", get), kFieldsHeader + R"("Key" : "\x00\xff<"
+"CreateRevision" : 2
+"ModRevision" : 3
+"Version" : 4
+"Value" : "\"é\n\xc3"
+"Lease" : -26
+"More" : false
+"Count" : 0
+)");
+  range.add_kvs();
+  range.set_more(true);
+  range.set_count(9);
+  const std::string kvs = R"([{"key":"AP88","create_revision":2,"mod_revision":3,"version":4,)"
+                          R"("value":"IsOpCsM=","lease":-26},{}])";
+  EXPECT_EQ(Printed("json", get),
+            R"({"header":)" + kJsonHeader + R"(,"kvs":)" + kvs + ",\"more\":true,\"count\":9}\n");
+  etcdserverpb::DeleteRangeResponse deleted;
+  const auto del = [&](Printer& printer) { return printer.Del(deleted); };
+  EXPECT_EQ(Printed("json", del), "{}\n");
+  deleted.set_deleted(2);
+  *deleted.mutable_prev_kvs() = range.kvs();
+  EXPECT_EQ(Printed("json", del), R"({"deleted":2,"prev_kvs":)" + kvs + "}\n");
+}
+
+TEST(PinnedOutput, ListsOfLeasesAndTheirKeysInJson) {
+  etcdserverpb::LeaseLeasesResponse leases;
+  const auto list = [&](Printer& printer) { return printer.Leases(leases); };
+  EXPECT_EQ(Printed("json", list), "{\"leases\":[]}\n");
+  leases.mutable_header()->set_revision(7);
+  std::string expected = R"({"revision":7,"leases":[)";
+  for (int id = 0; id < 20'000; ++id) {  // several times the printer's buffer
+    leases.add_leases()->set_id(id);
+    expected += (id == 0 ? "{\"id\":" : ",{\"id\":") + std::to_string(id) + "}";
+  }
+  EXPECT_TRUE(Printed("json", list) == expected + "]}\n");
+
+  etcdserverpb::LeaseTimeToLiveResponse lease;
+  lease.set_ttl(-1);
+  const auto show = [&](Printer& printer) { return printer.LeaseTimeToLive(lease, true); };
+  const std::string start = R"({"id":0,"ttl":-1,"granted-ttl":0,"keys":)";
+  EXPECT_EQ(Printed("json", show), start + "null}\n");
+  lease.add_keys("a");
+  lease.add_keys("b");
+  EXPECT_EQ(Printed("json", show), start + "[\"YQ==\",\"Yg==\"]}\n");
+}
+
 TEST(PinnedOutput, AttachStatus) {
   coppice::AttachStatusResponse status;
   status.set_mode(coppice::AttachStatusResponse::FOLLOWING);

@@ -7,6 +7,8 @@
 #include <cmath>
 #include <limits>
 
+#include "absl/strings/escaping.h"
+#include "common/base/status.h"
 #include "common/process/flags/flag_values.h"
 
 namespace coppice::ctl {
@@ -14,6 +16,17 @@ namespace {
 
 constexpr std::string_view kEscapeLetters = "abfnrtv\\\"";
 constexpr std::string_view kEscapeBytes = "\a\b\f\n\r\t\v\\\"";
+constexpr std::size_t kHexEscapeBytes = 4;
+
+// Writes \xNN, and returns its end.
+char* WriteHexEscape(char byte, char* to) {
+  constexpr const char* kDigits = "0123456789abcdef";
+  *to++ = '\\';
+  *to++ = 'x';
+  *to++ = kDigits[byte >> 4 & 0xf];
+  *to++ = kDigits[byte & 0xf];
+  return to;
+}
 
 // The length of the UTF-8 sequence at the start of `s`, or 0 if it is none or only ASCII.
 std::size_t Utf8Length(std::string_view s) {
@@ -23,6 +36,12 @@ std::size_t Utf8Length(std::string_view s) {
                              : lead >= 0xc2              ? 2
                                                          : 0;
   if (length == 0 || lead >= 0xf5 || s.size() < length) return 0;
+  // Overlong forms, surrogates and values above U+10FFFF are not UTF-8 (RFC 3629, section 4).
+  const auto second = static_cast<unsigned char>(s[1]);
+  if ((lead == 0xe0 && second < 0xa0) || (lead == 0xed && second > 0x9f) ||
+      (lead == 0xf0 && second < 0x90) || (lead == 0xf4 && second > 0x8f)) {
+    return 0;
+  }
   for (std::size_t i = 1; i < length; ++i) {
     if ((static_cast<unsigned char>(s[i]) & 0xc0) != 0x80) return 0;
   }
@@ -104,24 +123,24 @@ std::string Upper(std::string text) {
 }
 
 std::string Quote(std::string_view bytes) {
-  std::string out = "\"";
-  while (!bytes.empty()) {
-    const std::size_t escape = kEscapeBytes.find(bytes[0]);
-    std::size_t taken = 1;
-    if (escape != std::string_view::npos) {
-      out += '\\';
-      out += kEscapeLetters[escape];
-    } else if (bytes[0] >= ' ' && bytes[0] < 0x7f) {
-      out += bytes[0];
-    } else if (const std::size_t length = Utf8Length(bytes)) {
-      taken = length;
-      out += bytes.substr(0, length);
+  std::string out(kHexEscapeBytes * bytes.size() + 2, '"');
+  char* to = out.data() + 1;
+  for (std::size_t i = 0; i < bytes.size(); ++i) {
+    const char c = bytes[i];
+    if (c >= ' ' && c < 0x7f && c != '\\' && c != '"') {
+      *to++ = c;
+    } else if (const std::size_t escape = kEscapeBytes.find(c); escape != std::string_view::npos) {
+      *to++ = '\\';
+      *to++ = kEscapeLetters[escape];
+    } else if (const std::size_t length = Utf8Length(bytes.substr(i))) {
+      to += bytes.copy(to, length, i);
+      i += length - 1;
     } else {
-      out += fmt::format("\\x{:02x}", static_cast<unsigned char>(bytes[0]));
+      to = WriteHexEscape(c, to);
     }
-    bytes.remove_prefix(taken);
   }
-  return out + '"';
+  out.resize(static_cast<std::size_t>(to - out.data()) + 1);  // with the closing quote
+  return out;
 }
 
 bool Unquote(std::string_view& text, std::string& out) {
@@ -164,26 +183,14 @@ std::string EscapeControls(std::string_view text) {
 }
 
 std::string HexEscape(std::string_view bytes) {
-  std::string out;
-  for (const char c : bytes) out += fmt::format("\\x{:02x}", static_cast<unsigned char>(c));
+  std::string out(kHexEscapeBytes * bytes.size(), '\0');
+  char* to = out.data();
+  for (const char c : bytes) to = WriteHexEscape(c, to);
   return out;
 }
 
 std::string Base64(std::string_view bytes) {
-  constexpr std::string_view kLetters =
-      "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789+/";
-  std::string out;
-  for (std::size_t i = 0; i < bytes.size(); i += 3) {
-    const std::size_t have = std::min<std::size_t>(3, bytes.size() - i);
-    std::uint32_t group = 0;
-    for (std::size_t j = 0; j < 3; ++j) {
-      group = group << 8 | (j < have ? static_cast<unsigned char>(bytes[i + j]) : 0U);
-    }
-    for (std::size_t j = 0; j < 4; ++j) {
-      out += j <= have ? kLetters[group >> (18 - 6 * j) & 63] : '=';
-    }
-  }
-  return out;
+  return absl::Base64Escape(ToAbsl(bytes));
 }
 
 std::string HumanBytes(std::uint64_t bytes) {

@@ -10,6 +10,11 @@ TEST(Quote, EscapesAsGoDoes) {
   EXPECT_EQ(Quote("a\"b\\c\n\x01\xff\u00e9"), "\"a\\\"b\\\\c\\n\\x01\\xff\u00e9\"");
 }
 
+TEST(Quote, EscapesWhatOnlyLooksLikeUtf8) {
+  EXPECT_EQ(Quote("\xe0\x80\x80\xed\xa0\x80"), R"("\xe0\x80\x80\xed\xa0\x80")");
+  EXPECT_EQ(Quote("\xf0\x80\x80\x80\xf4\x90\x80\x80"), R"("\xf0\x80\x80\x80\xf4\x90\x80\x80")");
+}
+
 TEST(Unquote, ReadsWhatQuoteWrites) {
   const std::string bytes("\0\x7f\n\"\\ \xfe z", 9);
   const std::string quoted = Quote(bytes) + " rest";
