@@ -9,24 +9,6 @@
 include(GNUInstallDirs)
 include(CMakePackageConfigHelpers)
 
-# Sets `out` to the library and all libraries of this project that it links.
-function(coppice_linked_libraries out library)
-  set(found "")
-  set(queue ${library})
-  while(queue)
-    list(POP_FRONT queue name)
-    if(TARGET ${name} AND NOT name IN_LIST found)
-      get_target_property(imported ${name} IMPORTED)
-      if(NOT imported)
-        list(APPEND found ${name})
-        get_target_property(linked ${name} INTERFACE_LINK_LIBRARIES)
-        list(APPEND queue ${linked})
-      endif()
-    endif()
-  endwhile()
-  set(${out} ${found} PARENT_SCOPE)
-endfunction()
-
 # Sets `out` to the given headers and all headers of this project that they include.
 function(coppice_included_headers out)
   set(found "")

@@ -1,8 +1,9 @@
 #!/usr/bin/env python3
 """Builds a .deb and a relocatable tarball, each with a CycloneDX SBOM, and their SHA256SUMS.
 
-The .deb depends on the system's shared libraries, so that apt updates them. The tarball has its own
-copies and needs only glibc. With the conda-forge toolchain there is no .deb, and the tarball runs on glibc 2.28.
+The .deb depends on the system's shared libraries, so that apt updates them, and names the static ones in Built-Using.
+The tarball has its own copies and needs only glibc. With the conda-forge toolchain there is no .deb, and the tarball
+runs on glibc 2.28.
 `deploy/setup.sh --package` installs the tools; root is not needed.
 """
 
@@ -143,12 +144,13 @@ def make_tarball(staged: Path, release: Release, out: Path) -> list[Path]:
     return [tarball, sbom]
 
 
-def library_dependencies(tree: Path) -> str:
+def library_dependencies(tree: Path, release: Release) -> str:
     with tempfile.TemporaryDirectory() as folder:
         Path(folder, "debian").mkdir()
         Path(folder, "debian", "control").touch()  # dpkg-shlibdeps insists on a source package
         found = output_of("dpkg-shlibdeps", "-O", *(tree / "usr" / "bin" / name for name in PROGRAMS), cwd=Path(folder))
-    return found.strip().removeprefix("shlibs:Depends=")
+    curl, = (library.package for library in release.libraries if library.source == "curl")  # loaded on demand
+    return f"{found.strip().removeprefix('shlibs:Depends=')}, {curl} (>= 7.88)"
 
 
 def add_debian_documents(tree: Path, release: Release, maintainer: str) -> None:
@@ -168,7 +170,7 @@ def add_debian_control(tree: Path, release: Release, maintainer: str) -> None:
     control = (DEBIAN / "control").read_text(encoding="utf-8").format(
         version=release.version, architecture=release.architecture, maintainer=maintainer,
         size_kib=sum((tree / file).stat().st_size // 1024 + 1 for file in files),
-        libraries=library_dependencies(tree), compiled_in=", ".join(sorted(compiled_in)))
+        libraries=library_dependencies(tree, release), compiled_in=", ".join(sorted(compiled_in)))
     folder = tree / "DEBIAN"
     folder.mkdir()
     (folder / "control").write_text(control, encoding="utf-8")

@@ -66,6 +66,9 @@ LICENSES = {
 # One header of each library that is linked statically or has only headers. ldd cannot see these.
 COMPILED_IN = ["boost/version.hpp", "CLI/CLI.hpp", "nlohmann/json.hpp", "jemalloc/jemalloc.h", "rocksdb/db.h",
                "snappy.h", "lz4.h", "zstd.h"]
+# Debian's build of coppicectl also has these. conda-forge has only their shared libraries.
+IN_COPPICECTL = ["grpcpp/grpcpp.h", "google/protobuf/message.h", "absl/base/config.h", "re2/re2.h"]
+LIBCURL = "libcurl.so.4"  # common/archive/targets/http.cc loads it on demand, so ldd cannot see it either
 
 
 class PackageError(Exception):
@@ -145,7 +148,12 @@ def _libraries_of(files: Iterable[Path], linkage: Linkage) -> list[Library]:
 
 
 def shared_objects(programs: Sequence[Path]) -> set[Path]:
-    listing = output_of("ldd", *programs)
+    """Returns the libraries that the programs load, at their start or later."""
+    # This is how ldd works, but a preloaded library is also listed, from where the program would find it.
+    listing = "".join(output_of("env", "LD_TRACE_LOADED_OBJECTS=1", f"LD_PRELOAD={LIBCURL}", program)
+                      for program in programs)
+    if LIBCURL not in listing:
+        listing += f"{LIBCURL} => not found"
     if missing := sorted(set(re.findall(r"(\S+) => not found", listing))):
         raise PackageError(f"the programs need libraries that are not installed: {', '.join(missing)}")
     return {Path(os.path.normpath(path)) for path in re.findall(r"=> (/\S+)", listing)}
@@ -153,8 +161,8 @@ def shared_objects(programs: Sequence[Path]) -> set[Path]:
 
 def find_libraries(shared: Iterable[Path]) -> list[Library]:
     """Returns the Debian packages whose code is in the programs, and those of `shared`, marked SYSTEM."""
-    return (_libraries_of(shared, Linkage.SYSTEM)
-            + _libraries_of((Path("/usr/include", header) for header in COMPILED_IN), Linkage.STATIC))
+    headers = [Path("/usr/include", header) for header in COMPILED_IN + IN_COPPICECTL]
+    return _libraries_of(shared, Linkage.SYSTEM) + _libraries_of(headers, Linkage.STATIC)
 
 
 def _component(library: Library) -> dict[str, Any]:

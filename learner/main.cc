@@ -44,14 +44,16 @@ bool WaitForMoreMemory(const process::CommonFlags& flags, std::uint64_t too_low,
   return process::RunBeforeStart(loop, "stopped", await_raise).ok();
 }
 
-void ConnectArchive(io::Disk& disk, learner::ArchiveOptions& options) {
+Status ConnectArchive(io::Disk& disk, learner::ArchiveOptions& options) {
   const archive::Location& location = options.location;
-  if (location.empty()) return;
+  if (location.empty()) return OkStatus();
   options.open_target = [&location, &disk] { return archive::OpenTarget(location, disk); };
-  if (location.directory.empty()) return;
-  options.has_file = [root = location.directory, &disk](const archive::Name& name) {
-    return disk.Open(root + "/" + name.ToString(), io::Disk::Mode::kMustExist).ok();
-  };
+  if (!location.directory.empty()) {
+    options.has_file = [root = location.directory, &disk](const archive::Name& name) {
+      return disk.Open(root + "/" + name.ToString(), io::Disk::Mode::kMustExist).ok();
+    };
+  }
+  return archive::LoadTargetLibraries(location);
 }
 
 }  // namespace
@@ -73,9 +75,11 @@ int main(int argc, char** argv) {
   process::MemoryLimitWatch memory_watch(options.flags, NodeRole::kLearner,
                                          process::KeepResidentBelow);
   process::ChooseIpStacks(options.flags, options.listen_peer_urls);
-  if (const Status free = process::CheckListening(options.flags, options.listen_peer_urls);
-      !free.ok()) {
-    COPPICE_LOG(kError, "cannot start: {}", MessageOf(free));
+  static io::PosixDisk disk;  // an upload that hangs may outlive main
+  Status possible = process::CheckListening(options.flags, options.listen_peer_urls);
+  possible.Update(ConnectArchive(disk, options.archive));
+  if (!possible.ok()) {
+    COPPICE_LOG(kError, "cannot start: {}", MessageOf(possible));
     return 1;
   }
   if (!process::DiscoverUpstreams(options.flags, options.srv, options.upstream,
@@ -86,8 +90,6 @@ int main(int argc, char** argv) {
   process::PosixHost host(options.flags.hang_timeout, process::TakeArena);
   process::PlanArenas(host.ThreadsFor(options.flags.threads));
   const process::UpstreamCheck upstream_check(options.flags, NodeRole::kLearner, options.upstream);
-  static io::PosixDisk disk;  // an upload that hangs may outlive main
-  ConnectArchive(disk, options.archive);
   const auto store = mvcc::ServerOptions(options.store_compression, options.flags.memory);
   const process::Storage storage{
       &disk, [store](const std::string& path) { return mvcc::OpenRocksDb(path, store); },

@@ -26,9 +26,27 @@ coppice_library(ctl
   DEPS client archive_s3 backup process mvcc_rocksdb state wal disk base nlohmann_json::nlohmann_json absl::strings
        io OpenSSL::SSL)
 
+# Loading the shared libraries of gRPC, Protobuf and Abseil takes longer than a request, so their
+# archives are linked where Debian has them. A process must have one copy of each: the group resolves
+# all that our libraries need, and the linker then drops the shared libraries that follow it.
+set(static_grpc "")
+if(NOT COPPICE_GRPC_PACKAGES AND NOT COPPICE_SANITIZE)
+  get_filename_component(folder "${GRPCPP_LIBRARY}" DIRECTORY)
+  file(GLOB abseil "${folder}/libabsl_*.a")
+  # Debian 13's shared RE2 would load the shared Abseil.
+  set(archives grpc++ grpc gpr upb address_sorting re2 protobuf absl_base)
+  list(TRANSFORM archives REPLACE ".+" "${folder}/lib\\0.a")
+  file(GLOB found ${archives})
+  list(SORT archives)
+  if(found STREQUAL archives)
+    coppice_linked_libraries(ours ctl)
+    set(static_grpc -Wl,--as-needed,--start-group ${ours} ${archives} ${abseil} -Wl,--end-group cares)
+  endif()
+endif()
+
 coppice_binary(coppicectl
   SOURCES main.cc
-  DEPS ctl)
+  DEPS ${static_grpc} ctl)
 
 target_compile_options(ctl PRIVATE ${COPPICE_TOOL_FLAGS})
 target_compile_options(coppicectl PRIVATE ${COPPICE_TOOL_FLAGS})

@@ -13,6 +13,7 @@
 #include "client/ctl/passwords.h"
 #include "client/ctl/text.h"
 #include "client/ctl/unused_flags.h"
+#include "common/base/printable.h"
 #include "common/process/signals.h"
 
 // coppicectl: etcdctl's verbs and output, the consistency levels, and the cluster at a glance.
@@ -46,6 +47,7 @@ void PrintSettings(Options& options) {
     std::replace(name.begin(), name.end(), '-', '_');
     std::string value = flag.Value();
     if (name == "USER") value = value.substr(0, value.find(':'));
+    if (name == "ENDPOINTS" && CheckEndpoints(value)) value = WithoutPassword(value);
     if (!value.empty() && (name == "PASSWORD" || name == "AUTH_JWT_TOKEN")) value = "(hidden)";
     fmt::print(stderr, "COPPICECTL_{}={}\n", name, value);
   }
@@ -73,7 +75,8 @@ Outcome PrepareClient(Command& command, const std::set<std::string>& given,
   if (Outcome failed = ReadTls(options)) return failed;
   if (Outcome failed = command.ReadPasswords(arguments)) return failed;
   if (Outcome failed = ReadCredentials(given, options.credentials)) return failed;
-  return DiscoverEndpoints(options);
+  if (Outcome failed = DiscoverEndpoints(options)) return failed;
+  return CheckEndpoints(options.endpoints);
 }
 
 // Handles a command line that names no command, or only a group.
@@ -128,7 +131,9 @@ Outcome RunCommandLine(const std::vector<std::string>& line) {
   }
   // gRPC's own log lines are for its developers; what went wrong is in the status.
   setenv("GRPC_VERBOSITY", options.debug ? "DEBUG" : "NONE", 0);
-  Session session(options);
+  if (!command.is_client()) options.endpoints.clear();  // An endpoint would start gRPC.
+  // It is never destroyed, because gRPC waits for its threads when the last channel closes.
+  Session& session = *new Session(options);
   Context context{options, session, *printer};
   return command.Run(context, arguments);
 }
@@ -150,5 +155,7 @@ int Main(const std::vector<std::string>& words) {
 
 int main(int argc, char** argv) {
   coppice::process::ExitOnStopSignals();
-  return coppice::ctl::Main({argv + 1, argv + argc});
+  const int status = coppice::ctl::Main({argv + 1, argv + argc});
+  std::fflush(nullptr);
+  std::_Exit(status);  // gRPC's threads still run, so static objects must not be destroyed.
 }

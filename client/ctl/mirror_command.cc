@@ -176,6 +176,7 @@ class MirrorCommand final : public Command {
     if (ops_max_ < 1 || revision_ < 0) return BadArgs("--max-txn-ops and --rev are positive");
     if (!no_prefix_ && rename_.to.empty()) rename_.to = rename_.from;
     there_.endpoints = arguments[0];
+    if (Outcome failed = CheckEndpoints(there_.endpoints)) return failed;
     there_.dial_timeout = context.options.dial_timeout;
     there_.command_timeout = context.options.command_timeout;
     if (Outcome failed = ReadTls(there_)) return failed;

@@ -9,6 +9,7 @@
 #include "client/ctl/text.h"
 #include "client/ctl/tls_probe.h"
 #include "common/base/pem_text.h"
+#include "common/base/printable.h"
 #include "common/io/settings_file.h"
 
 namespace coppice::ctl {
@@ -59,6 +60,20 @@ Outcome ReadTls(Options& options) {
   }
   tls.check_servers = !options.any_server;
   tls.always = !options.plain || !options.cacert.empty() || !options.cert.empty();
+  return {};
+}
+
+Outcome CheckEndpoints(std::string_view list) {
+  for (const std::string& endpoint : SplitList(list)) {
+    const bool is_socket = endpoint.starts_with("unix:") || endpoint.starts_with("unixs:") ||
+                           endpoint.starts_with("unix-abstract:");
+    if (is_socket || endpoint.find('@') == std::string::npos) continue;
+    // A password may contain a comma, so the whole list is redacted.
+    return BadArgs(
+        fmt::format("{}: an endpoint takes no user name or password; give them in "
+                    "--user, or in --dest-user for a mirror's destination",
+                    Quote(WithoutPassword(list))));
+  }
   return {};
 }
 

@@ -52,6 +52,9 @@ using client::Stubs;
 // Reads the files that the flags of TLS name.
 Outcome ReadTls(Options& options);
 
+// Refuses a list of endpoints that has a user name or password, without showing those.
+Outcome CheckEndpoints(std::string_view list);
+
 // The client library as a command line wants it: endpoints in the order given, an error at once
 // when none can be reached, metadata from the flags. Thread: one; calls block.
 class Session {

@@ -11,10 +11,11 @@ if(COPPICE_SANITIZE AND CMAKE_CXX_COMPILER_ID STREQUAL "GNU")
   set_source_files_properties(targets/s3_text.cc PROPERTIES COMPILE_OPTIONS -Wno-maybe-uninitialized)
 endif()
 
-# Apart, so that only the learner's program and coppicectl link libcurl.
+# Only the learner's program and coppicectl link this. It loads libcurl when an archive is in S3.
 coppice_library(archive_s3
   SOURCES targets/http.cc targets/open.cc targets/s3.cc targets/web_identity.cc
-  DEPS archive backup CURL::libcurl OpenSSL::Crypto)
+  DEPS archive backup OpenSSL::Crypto ${CMAKE_DL_LIBS})
+target_include_directories(archive_s3 SYSTEM PRIVATE ${CURL_INCLUDE_DIRS})
 
 coppice_test(archive_test
   SOURCES object_test.cc restore_test.cc retention_test.cc targets/targets_test.cc

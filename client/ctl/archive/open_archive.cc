@@ -63,6 +63,8 @@ void ArchiveFlags::Add(FlagSet& flags) {
 Outcome OpenArchive::Open(const ArchiveFlags& flags) {
   const StatusOr<archive::Location> location = archive::Location::Resolve(flags.target);
   if (!location.ok()) return BadArgs(std::string(MessageOf(location.status())));
+  if (const Status loaded = archive::LoadTargetLibraries(*location); !loaded.ok())
+    return ErrorOf(loaded);
   target_ = archive::OpenTarget(*location, archive_disk_, kArchiveAttempts);
   StatusOr<std::vector<archive::History>> found = archive::ReadHistories(*target_);
   if (!found.ok()) return ErrorOf(found.status());

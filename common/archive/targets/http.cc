@@ -1,6 +1,7 @@
 #include "common/archive/targets/http.h"
 
 #include <curl/curl.h>
+#include <dlfcn.h>
 #include <fmt/format.h>
 #include <netinet/in.h>
 #include <netinet/tcp.h>
@@ -26,12 +27,66 @@ constexpr CurlLong kStalledBytesPerSecond = 100;
 constexpr CurlLong kStalledSeconds = 20;
 constexpr std::size_t kDocumentBytesMax = 16U << 20;
 
+// Curl holds the functions of libcurl. Linking it would add some twenty shared libraries to every
+// start of the program.
+struct Curl {
+  decltype(&curl_global_init) global_init = nullptr;
+  decltype(&curl_easy_init) easy_init = nullptr;
+  decltype(&curl_easy_cleanup) easy_cleanup = nullptr;
+  decltype(&curl_easy_reset) easy_reset = nullptr;
+  decltype(&curl_easy_setopt) easy_setopt = nullptr;
+  decltype(&curl_easy_perform) easy_perform = nullptr;
+  decltype(&curl_easy_getinfo) easy_getinfo = nullptr;
+  decltype(&curl_easy_header) easy_header = nullptr;
+  decltype(&curl_easy_strerror) easy_strerror = nullptr;
+  decltype(&curl_slist_append) slist_append = nullptr;
+  decltype(&curl_slist_free_all) slist_free_all = nullptr;
+};
+
+StatusOr<Curl> OpenCurl() {
+  // deploy/package_sbom.py has this name too.
+  void* const library = dlopen("libcurl.so.4", RTLD_NOW);
+  const auto find = [library]<typename Function>(const char* name, Function& function) {
+    function = reinterpret_cast<Function>(dlsym(library, name));
+    return function != nullptr;
+  };
+  Curl curl;
+  const bool found =
+      library != nullptr && find("curl_global_init", curl.global_init) &&
+      find("curl_easy_init", curl.easy_init) && find("curl_easy_cleanup", curl.easy_cleanup) &&
+      find("curl_easy_reset", curl.easy_reset) && find("curl_easy_setopt", curl.easy_setopt) &&
+      find("curl_easy_perform", curl.easy_perform) &&
+      find("curl_easy_getinfo", curl.easy_getinfo) && find("curl_easy_header", curl.easy_header) &&
+      find("curl_easy_strerror", curl.easy_strerror) &&
+      find("curl_slist_append", curl.slist_append) &&
+      find("curl_slist_free_all", curl.slist_free_all);
+  if (!found) {
+    return MakeStatus(StatusCode::kFailedPrecondition,
+                      fmt::format("an archive in S3 needs libcurl 7.88 or newer; install the "
+                                  "package libcurl4, or your system's libcurl: {}",
+                                  dlerror()));
+  }
+  COPPICE_CHECK(curl.global_init(CURL_GLOBAL_DEFAULT) == CURLE_OK, "libcurl cannot start");
+  return curl;
+}
+
+const StatusOr<Curl>& CurlOrError() {
+  // It is never destroyed, because an upload that hangs may outlive main.
+  static const auto* const kCurl = new StatusOr<Curl>(OpenCurl());
+  return *kCurl;
+}
+
+const Curl& LoadedCurl() {
+  COPPICE_CHECK(CurlOrError().ok(), "HttpClient needs libcurl");
+  return *CurlOrError();
+}
+
 Status TransferError(CURLcode result, const char* detail, bool wants_object) {
   if (result == CURLE_WRITE_ERROR) {
     return wants_object ? MakeStatus(StatusCode::kDataLoss, "it is too large")
                         : MakeStatus(StatusCode::kUnavailable, "the response is too large");
   }
-  const std::string text = Printable(*detail != 0 ? detail : curl_easy_strerror(result));
+  const std::string text = Printable(*detail != 0 ? detail : LoadedCurl().easy_strerror(result));
   if (result != CURLE_PEER_FAILED_VERIFICATION && result != CURLE_SSL_CACERT_BADFILE) {
     return MakeStatus(StatusCode::kUnavailable, text);
   }
@@ -51,25 +106,26 @@ class HttpClient::Connection {
 
   StatusOr<HttpReply> Send(const HttpRequest& request) {
     curl_slist* list = nullptr;
-    for (const std::string& line : request.headers) list = curl_slist_append(list, line.c_str());
-    const std::unique_ptr<curl_slist, decltype(&curl_slist_free_all)> headers(list,
-                                                                              curl_slist_free_all);
+    for (const std::string& line : request.headers)
+      list = LoadedCurl().slist_append(list, line.c_str());
+    const std::unique_ptr<curl_slist, decltype(Curl::slist_free_all)> headers(
+        list, LoadedCurl().slist_free_all);
     Configure(request);
     Set(CURLOPT_HTTPHEADER, headers.get());
-    const CURLcode result = curl_easy_perform(curl_.get());
+    const CURLcode result = LoadedCurl().easy_perform(curl_.get());
     std::string body = std::exchange(response_, {});
     if (result != CURLE_OK) return TransferError(result, error_.data(), request.wants_object);
     CurlLong status = 0;
-    curl_easy_getinfo(curl_.get(), CURLINFO_RESPONSE_CODE, &status);
+    LoadedCurl().easy_getinfo(curl_.get(), CURLINFO_RESPONSE_CODE, &status);
     curl_header* etag = nullptr;
     return HttpReply{
         static_cast<int>(status), std::move(body),
-        curl_easy_header(curl_.get(), "ETag", 0, CURLH_HEADER, -1, &etag) == CURLHE_OK};
+        LoadedCurl().easy_header(curl_.get(), "ETag", 0, CURLH_HEADER, -1, &etag) == CURLHE_OK};
   }
 
  private:
   void Configure(const HttpRequest& request) {
-    curl_easy_reset(curl_.get());
+    LoadedCurl().easy_reset(curl_.get());
     error_[0] = 0;
     response_bytes_max_ = request.wants_object ? kObjectBytesMax : kDocumentBytesMax;
     Set(CURLOPT_URL, request.url.c_str());
@@ -102,7 +158,7 @@ class HttpClient::Connection {
 
   template <typename Value>
   void Set(CURLoption option, Value value) {
-    curl_easy_setopt(curl_.get(), option, value);
+    LoadedCurl().easy_setopt(curl_.get(), option, value);
   }
 
   // libcurl counts what the kernel has accepted as sent, so that must stay close to the truth.
@@ -128,14 +184,15 @@ class HttpClient::Connection {
   std::size_t response_bytes_max_ = 0;
   std::array<char, CURL_ERROR_SIZE> error_{};
   std::string response_;
-  const std::unique_ptr<CURL, decltype(&curl_easy_cleanup)> curl_{curl_easy_init(),
-                                                                  curl_easy_cleanup};
+  const std::unique_ptr<CURL, decltype(Curl::easy_cleanup)> curl_{LoadedCurl().easy_init(),
+                                                                  LoadedCurl().easy_cleanup};
 };
 
-HttpClient::HttpClient(Trust trust) : trust_(std::move(trust)) {
-  static const CURLcode kStarted = curl_global_init(CURL_GLOBAL_DEFAULT);
-  COPPICE_CHECK(kStarted == CURLE_OK, "libcurl cannot start");
+Status HttpClient::LoadLibrary() {
+  return CurlOrError().status();
 }
+
+HttpClient::HttpClient(Trust trust) : trust_(std::move(trust)) {}
 
 HttpClient::~HttpClient() = default;
 

@@ -23,10 +23,12 @@ struct HttpRequest {
 };
 
 // HttpClient sends requests through libcurl, and keeps their connections. It follows no redirect,
-// and contacts only the URL or the HTTP proxy of the environment. Thread: built on main's, then
-// any.
+// and contacts only the URL or the HTTP proxy of the environment. Thread: any.
 class HttpClient {
  public:
+  // Loads libcurl, which must succeed before any Send. The error names the package. Thread: main's.
+  static Status LoadLibrary();
+
   explicit HttpClient(Trust trust);
   ~HttpClient();
 

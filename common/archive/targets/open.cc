@@ -7,6 +7,7 @@
 #include <system_error>
 
 #include "common/archive/targets/directory.h"
+#include "common/archive/targets/http.h"
 #include "common/archive/targets/s3.h"
 
 namespace coppice::archive {
@@ -28,6 +29,10 @@ Status ScanRealDirectory(const std::string& path, const DirectoryOptions::Each& 
 }
 
 }  // namespace
+
+Status LoadTargetLibraries(const Location& location) {
+  return location.directory.empty() ? HttpClient::LoadLibrary() : OkStatus();
+}
 
 std::shared_ptr<Target> OpenTarget(const Location& location, io::Disk& disk, int attempts) {
   if (location.directory.empty()) return std::make_shared<S3Target>(location, attempts);

@@ -8,6 +8,10 @@
 
 namespace coppice::archive {
 
+// Loads the libraries that the target at `location` needs. Call it before OpenTarget. Thread:
+// main's.
+Status LoadTargetLibraries(const Location& location);
+
 // Returns the target at `location`, without contacting it. An S3 request that fails for a passing
 // reason is made up to `attempts` times. `disk` is the real file system, and outlives the target.
 // Thread: main's.

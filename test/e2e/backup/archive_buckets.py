@@ -94,6 +94,21 @@ def a_given_bundle_replaces_the_systems_cas():
             assert done.returncode == status and ("certificate" in done.stderr) == bool(status), done
 
 
+def only_an_archive_in_s3_needs_libcurl():
+    with tempfile.TemporaryDirectory() as folder, in_mock("archive") as (mock, archive):
+        unpack_fixture(mock)
+        Path(folder, "libcurl.so.4").touch()
+        broken, remedy = f"LD_LIBRARY_PATH={folder}", "install the package libcurl4"
+        Archive(archive.url, *archive.flags, variables=broken).fails("status", remedy)
+        Archive(f"file://{archive.folder}", variables=broken).ok("status")
+        urls = [f"--{flag}=http://{harness.HOST}:{harness.free_port()}"
+                for flag in ("upstream", "listen-client-urls", "listen-peer-urls")]
+        learner = subprocess.run(["env", broken, Path(harness.BIN_DIR, "coppice-learner"), "--name=l1",
+                                  f"--data-dir={folder}/data", *urls, *archive.learner_flags()],
+                                 capture_output=True, text=True, timeout=harness.WAIT_S, check=False)
+        assert learner.returncode == 1 and remedy in learner.stderr, learner
+
+
 def a_web_identity_is_renewed():
     def issue_token(name):
         mock.web_token = f"{name}.{s3.SECRET_MARK}+/="
@@ -140,4 +155,5 @@ def a_web_identity_is_renewed():
 if __name__ == "__main__":
     archiving.main([uploads_are_checksummed_and_only_stored_ones_count, only_a_missing_object_is_called_missing,
                     learners_may_be_listed_in_the_order_of_a_tree, a_host_may_begin_with_the_bucket,
-                    a_given_bundle_replaces_the_systems_cas, a_web_identity_is_renewed], [])
+                    a_given_bundle_replaces_the_systems_cas, only_an_archive_in_s3_needs_libcurl,
+                    a_web_identity_is_renewed], [])

@@ -4,6 +4,8 @@
 import re
 import subprocess
 import sys
+import tempfile
+from pathlib import Path
 
 import harness
 from harness import COPPICECTL, coppicectl
@@ -65,6 +67,29 @@ def fails_over():
         assert alone.code == 2 and "cannot connect to any of" in alone.err, alone
 
 
+def hides_the_password_of_a_url():
+    dead = f"127.0.0.1:{harness.free_port()}"
+    url = f"http://user:se,cret@{dead}"
+    for endpoints, *words in ((url, "get", "a"), (f"{dead},{url}", "endpoint", "health", "--debug"),
+                              (dead, "make-mirror", url)):
+        done = coppicectl.run(endpoints, *words)
+        assert not re.search("user:se|cret", done.stdout + done.stderr), done
+        assert done.returncode == 128 and f"***@{dead}" in done.stderr and "--user" in done.stderr, done
+    with tempfile.TemporaryDirectory() as folder:
+        done = coppicectl.run(f"unix://{folder}/user@1000.sock", "get", "a")
+    assert done.returncode == 2 and "user@1000.sock" in done.stderr, done
+
+
+def loads_few_libraries():
+    """Each shared library delays the start, and one beside its static copy would split that library's state."""
+    loaded = subprocess.run(["ldd", COPPICECTL], capture_output=True, text=True, check=True).stdout
+    assert "libcurl" not in loaded, loaded
+    grpc = re.search(r"=> (/\S+)/libgrpc\.so", loaded)
+    if grpc and (not Path(grpc[1], "libgrpc.a").exists() or re.search("lib[at]san", loaded)):
+        raise harness.Skip("this build has only the shared gRPC")
+    assert not re.search("libgrpc|libgpr|libprotobuf|libabsl|libre2", loaded), loaded
+
+
 def names_the_missing_bound():
     with harness.etcd() as etcd:
         done = coppicectl.run(etcd["client"], "get", "a", "--consistency=bounded")
@@ -122,6 +147,8 @@ def main():
             results.case(f"coppicectl {name}", compare, steps, name)
     results.case("coppicectl passes over a dead endpoint", fails_over)
     results.case("coppicectl names the missing bound of a bounded read", names_the_missing_bound)
+    results.case("coppicectl hides the password of a URL", hides_the_password_of_a_url)
+    results.case("coppicectl loads few libraries", loads_few_libraries)
     results.case("coppicectl make-mirror", mirrors)
     results.case("coppicectl cluster", shows_an_etcd_as_a_cluster)
     return results.close()

@@ -9,11 +9,12 @@ import json
 import os
 import re
 import shutil
+import subprocess
 import sys
 import tempfile
 from pathlib import Path
 
-from harness import BIN_DIR, ROOT, Results, eventually
+from harness import BIN_DIR, HOST, ROOT, Results, eventually, free_port
 from support import minimal_root
 from support.install_support import PROGRAMS, assert_support_files, example, run
 from support.minimal_root import TIERED_CLUSTER, USER, MinimalRoot, NoBoot
@@ -48,6 +49,25 @@ def tarball_needs_only_glibc(out):
     listing = run("ldd", *(out / "tarball" / "bin" / program for program in PROGRAMS))
     outside = {name for name, path in re.findall(r"(\S+) => (\S+)", listing) if not path.startswith(str(out.resolve()))}
     assert outside <= {"libc.so.6", "libm.so.6", "libresolv.so.2"}, outside
+
+
+def libcurl_is_carried_or_required(out):
+    """It is loaded on demand, before this command finds that its endpoint is dead."""
+    done = subprocess.run([out / "tarball" / "bin" / "coppicectl", "archive", "status", "s3://bucket",
+                           f"--archive-endpoint=http://{HOST}:{free_port()}"],
+                          env={"LD_DEBUG": "files", "AWS_ACCESS_KEY_ID": "a", "AWS_SECRET_ACCESS_KEY": "b"},
+                          capture_output=True, text=True, check=False)
+    loaded = {Path(path).resolve() for path in re.findall(r"calling init: (/\S+)", done.stderr)}
+    outside = {path.name for path in loaded if not path.is_relative_to(out.resolve())}
+    assert "libcurl.so.4" in {path.name for path in loaded} - outside, done
+    assert all(re.match(r"ld-linux|lib(c|m|resolv)\.", name) for name in outside), outside
+    assert "libcurl4" in run("dpkg-deb", "--field", only(out, "*.deb"), "Depends")
+
+
+def the_deb_names_its_static_libraries(out):
+    sources = re.findall(r"(\S+) \(=", run("dpkg-deb", "--field", only(out, "*.deb"), "Built-Using"))
+    for source in ("abseil", "grpc", "protobuf", "re2", "rocksdb"):
+        assert source in sources and (out / "deb/usr/share/doc/coppice/licenses" / f"{source}.txt").is_file(), source
 
 
 def sboms_list_every_library(out):
@@ -208,8 +228,8 @@ def main():
         if not results.case("one command builds the packages and their checksums", builds, out):
             return results.close()
         if "files" in parts:
-            results.each((contents_are_complete, tarball_needs_only_glibc, sboms_list_every_library,
-                          lintian_finds_no_errors), out)
+            results.each((contents_are_complete, tarball_needs_only_glibc, libcurl_is_carried_or_required,
+                          the_deb_names_its_static_libraries, sboms_list_every_library, lintian_finds_no_errors), out)
         for part, cases in (("tarball", with_the_tarball), ("deb", with_the_deb)):
             if part in parts and (reason := minimal_root.unavailable()):
                 results.skip(f"the {part} in a minimal root", reason)
