@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Measures Coppice beside etcd, and regenerates the benchmarks page. It needs an idle machine for two hours.
+"""Measures Coppice beside etcd, and regenerates the benchmarks page. It needs an idle machine for about three hours.
 
 Without options it replaces docs/benchmarks.md, its plot, the README's figures and results/benchmarks. So do --resume,
 --redo, --update and --redraw. With any option that changes what is measured, it writes them to --out or a new temporary
@@ -13,131 +13,29 @@ COPPICE_BIN_DIR names Coppice's programs, and COPPICE_ETCD etcd's. Needs Go.
 
 import argparse
 import dataclasses
-import functools
-import itertools
 import json
 import math
 import os
 import signal
-import subprocess
 import sys
 import tempfile
-import time
-from collections.abc import Sequence
+import textwrap
 from pathlib import Path
 
 from measure import clients, results
-from measure.rounds import FAILURES, Json, compare, failure, progress
-from measure.systems import BIN, Store, etcd
-from scale_out import benchmark, figures
-from scenarios import fleet_section, pages
-from scenarios.rows import ROWS, SCALE_OUT, SECTIONS, Row
-from scenarios.setups import Pair, Plan
+from measure.rounds import FAILURES, Json, progress
+from measure.systems import BIN, etcd
+from scenarios import breadth_pages, fleet_section, pages
+from scenarios.rows import ORDER, ROWS, SCALE_OUT, SECTIONS, abridged
+from scenarios.runner import Runner
+from scenarios.setups import Plan
 
 ROOT = Path(__file__).resolve().parents[1]
 QUICK = Plan(rounds=2, seconds=0.2, scale=0.01, low_rate=100, high_rate=500, cap=1)
 PGO = Plan(rounds=3, seconds=3)
 # What each word of --only stands for.
 GROUPS = {section.name: [row.name for row in section.rows] or [SCALE_OUT] for section in SECTIONS}
-ORDER = [name for names in GROUPS.values() for name in names]
 GROUPS |= {"all": ORDER, **{name: [name] for name in ROWS}}
-
-
-class Runner:
-    """Runner measures rows into a run, and saves it after each. The run's `pending` lists what --resume measures."""
-
-    def __init__(self, run: Json, root: Path, names: Sequence[str], minutes: float, profiles: Path | None) -> None:
-        self.run, self.root, self.names, self.profiles = run, root, list(names), profiles
-        self.plan = Plan(**run["plan"])
-        self.end = time.monotonic() + 60 * minutes
-        self.labels: Json = {}  # added to each measured row
-
-    def save(self) -> None:
-        results.write(self.root / pages.RESULTS / "run.json", results.to_json(self.run))
-
-    def finished(self, name: str) -> None:
-        """Ends the run as an interrupt does if its time is up, so that no row has fewer rounds."""
-        if not pages.incomplete(self.run, [name]):
-            self.run["pending"].remove(name)
-        self.save()
-        if time.monotonic() > self.end and name != self.names[-1]:
-            progress("reached --minutes")
-            raise KeyboardInterrupt
-
-    def measure_all(self) -> None:
-        if self.names:
-            self.run["pending"] = [name for name in ORDER if name in (*self.names, *self.run.get("pending", ()))]
-        self.save()
-        for setup, group in itertools.groupby(self.names, lambda name: ROWS[name].setup if name in ROWS else None):
-            if setup is None:
-                self.scale_out()
-                self.finished(SCALE_OUT)
-                continue
-            left = list(group)
-            try:
-                with setup(self.plan) as pair:
-                    while left:
-                        self.measure_row(ROWS[left[0]], pair)
-                        self.finished(left.pop(0))
-            except Exception as error:
-                message = failure("the clusters", error)
-                self.run["rows"] |= {name: {"rounds": [], "failures": [message]} for name in left}
-                self.save()
-
-    def measure_row(self, row: Row, pair: Pair) -> None:
-        plan, began = self.plan, time.monotonic()
-        sides = {"coppice": functools.partial(row.measure, pair[0], plan),
-                 "peer": functools.partial(row.measure, pair[1], plan),
-                 **{side: functools.partial(measure, pair[0], plan) for side, measure in row.beside.items()},
-                 **{side: functools.partial(measure, pair[1], plan) for side, measure in row.at_peer.items()}}
-        try:
-            for store in pair:
-                if row.keys:
-                    row.keys.prepare(store, plan)
-            found = compare(row.name, sides, 1 if row.exact else plan.rounds, row.value)
-        except Exception as error:
-            found = {"rounds": [], "failures": [failure(row.name, error)]}
-        self.run["rows"][row.name] = found | self.labels | {"took_s": round(time.monotonic() - began, 1)}
-        self.save()
-        ours, theirs, ratio = pages.compared(self.run, row.name, row.value)
-        progress(f"{row.name}: {row.value} {ours} against {theirs}, ratio {ratio.strip('*')}")
-        if self.profiles:
-            try:
-                self.profile(row, pair[0], self.profiles / f"{row.name}.data")
-            except FAILURES as error:
-                failure(f"the profile of {row.name}", error)
-
-    def profile(self, row: Row, store: Store, path: Path) -> None:
-        """Runs the row once more, unmeasured, while perf records Coppice's processes."""
-        path.parent.mkdir(parents=True, exist_ok=True)
-        pids = ",".join(map(str, store.pids()))
-        with subprocess.Popen(["perf", "record", "--quiet", "-g", "--pid", pids, "--output", path]) as perf:
-            try:
-                row.measure(store, self.plan)
-            finally:
-                perf.send_signal(signal.SIGINT)
-        progress(f"see: perf report --no-children --sort comm,symbol --input {path}")
-
-    def scale_out(self) -> None:
-        """Runs that benchmark, or continues it if it was interrupted. Disturbed figures get a second attempt."""
-        def save(report: Json) -> None:
-            self.run[SCALE_OUT] = report
-            self.save()
-
-        plan, saved = self.plan, self.run.get(SCALE_OUT)
-        argv = ["--fit-cap", f"--cap={plan.cap:g}", f"--rounds={max(5, plan.rounds)}"] if plan.cap else []
-        if plan.scale < 1:
-            argv += ["--only=linearizable", "--learners=5", "--rounds=1", f"--keys={plan.scaled(100_000)}",
-                     "--seconds=0.3", "--warmup=0.1", "--settle=0", "--p99-ms=500"]
-        else:
-            argv += ["--curve-rounds=3"]
-        resumes = saved and saved["failures"] and saved["command"].endswith(" ".join(argv))
-        try:
-            report = benchmark.measure(argv, saved if resumes else None, save)
-            if plan.scale >= 1 and not report["failures"] and any(one.disturbed for one in figures.of(report)):
-                benchmark.measure(argv, report, save)  # once; what is still disturbed is published as inconclusive
-        except FAILURES as error:
-            self.run.get(SCALE_OUT, {"failures": []})["failures"].append(failure(SCALE_OUT, error))
 
 
 def names_of(text: str) -> list[str]:
@@ -148,24 +46,24 @@ def names_of(text: str) -> list[str]:
 
 
 def parse() -> tuple[argparse.Namespace, Plan]:
-    listed = "".join(f"  {section.name:<12}{section.seconds:>4} s  {' '.join(row.name for row in section.rows)}\n"
-                     for section in SECTIONS)
+    listed = "\n".join(textwrap.fill(f"  {one.name:<14}{one.seconds:>4} s  {' '.join(row.name for row in one.rows)}",
+                                     120, subsequent_indent=" " * 24, break_on_hyphens=False) for one in SECTIONS)
     parser = argparse.ArgumentParser(description=__doc__, epilog=f"sections, their duration and their rows:\n{listed}",
                                      formatter_class=argparse.RawDescriptionHelpFormatter)
     add, what = parser.add_argument, parser.add_mutually_exclusive_group().add_argument
     what("--only", "--rows", type=names_of, metavar="NAME[,NAME]", help="measure only these sections or rows")
     what("--redo", type=names_of, metavar="NAME[,NAME]", help="measure these again into the saved run, with its plan")
-    what("--update", type=names_of, metavar="NAME[,NAME]", help="like --redo, for another commit or machine")
-    what("--resume", action="store_true", help="measure the saved run's missing and failed rows, with its plan")
+    what("--update", type=names_of, metavar="NAME[,NAME]", help="like --redo, for another commit")
+    what("--resume", action="store_true", help="measure the saved run's missing and failed rows, on any machine")
     what("--redraw", action="store_true", help="write the pages from the saved run, without measuring")
-    what("--fleet", action="store_true", help="measure only the fleet's section, which takes four minutes")
+    what("--fleet", action="store_true", help="measure only the fleet's section, which takes 12 minutes")
     what("--pgo", action="store_true", help="measure only the gain of profile-guided optimization over the plain "
          f"build in --against; {PGO.rounds} rounds with reads of {PGO.seconds} s take five minutes")
     add("--out", type=Path, metavar="DIR", help="write below this folder, in the checkout's layout")
     add("--quick", action="store_true", help="tiny sizes, to test the setup")
     add("--against", metavar="BIN_DIR", help="compare with these Coppice programs, not etcd")
     add("--profile", type=Path, metavar="DIR", help="after each row, run it again under perf into DIR/ROW.data")
-    add("--minutes", type=float, default=math.inf, help="start no row after this time; --resume continues")
+    add("--minutes", type=float, default=math.inf, help="then stop after the current row or scale-out sample")
     for flag, kind, text in (("rounds", int, "of each row"), ("seconds", float, "measured in each sample"),
                              ("low-rate", int, "reads/s of the latency rows"), ("high-rate", int, "their second rate"),
                              ("cap", float, "a CPU quota for each node of scale-out, which adds etcd and needs root")):
@@ -219,8 +117,7 @@ def open_run(args: argparse.Namespace, plan: Plan) -> tuple[Json, Path]:
         return new_run(plan), args.out or Path(ROOT if complete else tempfile.mkdtemp(prefix="coppice-benchmarks-"))
     run: Json = json.loads(path.read_bytes())
     if not args.redraw:
-        saved = (run["commit"], run["peer"], run["machine"]["cpu"])
-        now = (results.commit(), peer_of(Plan(**run["plan"])), results.provenance()["machine"]["cpu"])
+        saved, now = (run["commit"], run["peer"]), (results.commit(), peer_of(Plan(**run["plan"])))
         if saved != now and not (args.update and run["peer"] in now):
             raise RuntimeError(f"the saved run is of {', '.join(saved)}, not of {', '.join(now)}")
         run["plan"]["cap"] = args.cap or run["plan"]["cap"]
@@ -236,7 +133,7 @@ def measure_fleet(root: Path, quick: bool) -> int:
         sys.exit(f"benchmarks.py: {error}")
     results.write(root / pages.FLEET_RUN, results.to_json(run))
     pages.write_pages(others, root)
-    print(fleet_section.text(root / pages.FLEET_RUN))
+    print(fleet_section.text(run))
     return 1 if run["failures"] else 0
 
 
@@ -281,19 +178,23 @@ def main() -> int:
     except (*FAILURES, ValueError) as error:
         sys.exit(f"benchmarks.py: {error}")
     runner = Runner(run, root, names, args.minutes, args.profile)
-    if args.update:
+    if names and (args.update or not results.alike(run["machine"], results.provenance()["machine"])):
         runner.labels["provenance"] = results.provenance()
-    again = f"--out {root} " + (f"--update {','.join(names)}" if args.update else "--resume")
+
+    def again() -> str:
+        left = abridged([name for name in names if name in run["pending"]])
+        return f"--out {root} " + (f"--update {','.join(left)}" if args.update else "--resume")
+
     try:
         runner.measure_all()
     except KeyboardInterrupt:
-        sys.exit(f"benchmarks.py: interrupted; continue with {again}")
+        sys.exit(f"benchmarks.py: interrupted; continue with {again()}")
     plotted = pages.publish(run, root)
-    print(pages.details(run), flush=True)
+    print(pages.details(run), *[breadth_pages.page(run)] * bool(breadth_pages.measured(run)), sep="\n\n", flush=True)
     failed = pages.incomplete(run, names)
     progress(f"see {root / pages.RESULTS / 'README.md'}")
     if failed:
-        progress(f"incomplete; repeat with {again}")
+        progress(f"incomplete; repeat with {again()}")
     return 0 if plotted and not failed else 1
 
 

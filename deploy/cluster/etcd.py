@@ -138,10 +138,10 @@ def find(binary=None):
     return binary
 
 
-def find_etcdutl(binary=None):
-    """The etcdutl beside the etcd in use, else that of VERSION; None if it cannot be built."""
-    beside = os.path.join(os.path.dirname(find(binary)), "etcdutl")
-    return beside if os.access(beside, os.X_OK) else build("etcdutl")
+def find_etcdutl(binary=None, tool="etcdutl"):
+    """The etcdutl, or other tool, beside the etcd in use, else that of VERSION; None if it cannot be built."""
+    beside = os.path.join(os.path.dirname(find(binary)), tool)
+    return beside if os.access(beside, os.X_OK) else build(tool)
 
 
 def version_of(binary):
@@ -187,10 +187,12 @@ class Etcd:
     """A running cluster. Ends with stop(); what it wrote to `folder` is the caller's."""
 
     def __init__(self, folder, voters, binary=None, authority=None, relay=None, *, names=None, backup=None,
-                 flags=BENCHMARK_FLAGS):
+                 flags=BENCHMARK_FLAGS, threads=0):
         """`authority` (certificates.py): clients and peers have certificates of it. `relay` maps a member's
-        peer port to the port that it advertises instead. `backup`: a file that the members are restored from."""
+        peer port to the port that it advertises instead. `backup`: a file that the members are restored from.
+        `threads`: each member's GOMAXPROCS, if not the machine's cores."""
         self.binary = find(binary)
+        self._environment = {**os.environ, "GOMAXPROCS": str(threads)} if threads else None
         self.version = version_of(self.binary)
         self.folder = os.path.abspath(folder)
         self.authority, self._flags = authority, flags
@@ -229,7 +231,8 @@ class Etcd:
     def _start(self, member):
         with open(member.data_dir + ".log", "wb") as log:
             return subprocess.Popen([*member.command(), *self._flags, *self._tls_flags(member.name)],
-                                    stdin=subprocess.DEVNULL, stdout=log, stderr=log, start_new_session=True)
+                                    stdin=subprocess.DEVNULL, stdout=log, stderr=log, start_new_session=True,
+                                    env=self._environment)
 
     def wait_ready(self) -> None:
         for member, process in zip(self.members, self._processes):

@@ -17,13 +17,20 @@ const (
 
 // fill writes the next keys in one transaction.
 func (w *workload) fill(ctx context.Context, client *clientv3.Client) error {
+	return w.fillWith(ctx, client)
+}
+
+func (w *workload) fillWith(ctx context.Context, client *clientv3.Client, how ...clientv3.OpOption) error {
 	first := int(w.filled.Add(txnKeys) - txnKeys)
 	puts := make([]clientv3.Op, min(txnKeys, w.keys))
 	for i := range puts {
 		key := w.data.key((first + i) % w.keys * scatter % w.keys)
-		puts[i] = clientv3.OpPut(key, w.data.value(key))
+		puts[i] = clientv3.OpPut(key, w.data.value(key), how...)
 	}
-	_, err := client.Txn(ctx).Then(puts...).Commit()
+	reply, err := client.Txn(ctx).Then(puts...).Commit()
+	if err == nil && len(reply.Responses) != len(puts) {
+		return wrong("a transaction was incomplete")
+	}
 	return err
 }
 

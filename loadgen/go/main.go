@@ -16,6 +16,8 @@ import (
 	"strconv"
 	"strings"
 	"time"
+
+	"go.etcd.io/etcd/client/pkg/v3/transport"
 )
 
 const usage = `usage: go-driver SCENARIO --target ADDR[,ADDR] [options]
@@ -29,6 +31,7 @@ scenarios
   fan-out       writes each of --keys, and waits until all --watchers have the event
   watch-delay   writes --keys in turn at --write-to, and waits for each event at the target
   keepalive     renews --keys leases, each time on a new stream
+  feature       one client repeats the operation --feature, for --duration or at most --operations times
 Reads expect the keys that fill wrote, with the same --prefix and --value-size.
 options
 `
@@ -60,6 +63,11 @@ type options struct {
 	pause       int
 	saveReply   string
 	canned      bool
+	feature     string
+	ctl, utl    string
+	folder      string
+	user        string
+	tls         transport.TLSInfo
 	processes   []process
 }
 
@@ -104,13 +112,23 @@ func (o *options) flags() *flag.FlagSet {
 	flags.IntVar(&o.pause, "pause", 0, "send SIGSTOP to this process after the warm-up; the caller resumes it")
 	flags.StringVar(&o.saveReply, "save-reply", "", "write the last reply to this file, for coppice-floor")
 	flags.BoolVar(&o.canned, "canned", false, "the target is coppice-floor: always send the request of --save-reply")
+	flags.StringVar(&o.feature, "feature", "", "one of "+strings.Join(slices.Sorted(maps.Keys(features)), ", "))
+	flags.StringVar(&o.ctl, "ctl", "", "etcdctl or coppicectl, for the features that run commands")
+	flags.StringVar(&o.utl, "utl", "", "etcdutl or coppicectl, likewise")
+	flags.StringVar(&o.folder, "folder", "", "for those commands' files; the caller removes it")
+	flags.StringVar(&o.user, "user", "", "NAME:PASSWORD")
+	flags.StringVar(&o.tls.TrustedCAFile, "cacert", "", "the servers' CA, which turns TLS on")
+	flags.StringVar(&o.tls.CertFile, "cert", "", "the client's certificate")
+	flags.StringVar(&o.tls.KeyFile, "key", "", "its key")
 	return flags
 }
 
 func (o *options) validate() error {
 	switch {
-	case requests[o.scenario] == nil:
-		return fmt.Errorf("the scenario must be one of %s", strings.Join(slices.Sorted(maps.Keys(requests)), ", "))
+	case requests[o.scenario] == nil && o.scenario != "feature":
+		return fmt.Errorf("the scenario must be feature or one of %s", strings.Join(slices.Sorted(maps.Keys(requests)), ", "))
+	case (o.scenario == "feature") != (features[o.feature] != nil):
+		return errors.New("the scenario feature and --feature need each other; --help lists the features")
 	case len(o.targets) == 0 || slices.Contains(o.targets, ""):
 		return errors.New("--target ADDR[,ADDR] is required")
 	case !slices.Contains([]string{"linearizable", "leased", "bounded", "serializable"}, o.consistency):

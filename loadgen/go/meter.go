@@ -36,6 +36,11 @@ type cpuUse struct {
 	Incomplete   bool    `json:"incomplete"` // the process exited
 }
 
+func usedIn(seconds float64, requests int, name string, used time.Duration) cpuUse {
+	us := float64(used.Microseconds())
+	return cpuUse{Name: name, CPUUs: us, UsPerRequest: us / float64(max(requests, 1)), Cores: us / seconds / 1e6}
+}
+
 type errorCount struct {
 	Message string `json:"message"`
 	Count   int    `json:"count"`
@@ -172,10 +177,9 @@ func (m *meter) result() *result {
 		r.Errors = append(r.Errors, errorCount{message, count})
 	}
 	for i, p := range m.processes {
-		use := cpuUse{Name: p.tier, Incomplete: m.before[i] < 0 || m.after[i] < 0}
-		if !use.Incomplete {
-			use.CPUUs = float64((m.after[i] - m.before[i]).Microseconds())
-			use.UsPerRequest, use.Cores = use.CPUUs/float64(max(ok, 1)), use.CPUUs/r.Seconds/1e6
+		use := cpuUse{Name: p.tier, Incomplete: true}
+		if m.before[i] >= 0 && m.after[i] >= 0 {
+			use = usedIn(r.Seconds, ok, p.tier, m.after[i]-m.before[i])
 		}
 		r.CPU = append(r.CPU, use)
 	}

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"syscall"
@@ -75,11 +76,20 @@ func (w *workload) firstRequest(ctx context.Context, client *clientv3.Client) er
 	return err
 }
 
+func (o *options) config(targets []string) clientv3.Config {
+	config := clientv3.Config{Endpoints: targets, DialTimeout: o.timeout}
+	config.Username, config.Password, _ = strings.Cut(o.user, ":")
+	if o.tls.TrustedCAFile != "" {
+		config.TLS = got(o.tls.ClientConfig())
+	}
+	return config
+}
+
 // connect returns clients that have each completed a request.
 func connect(w *workload) ([]*clientv3.Client, error) {
 	clients := make([]*clientv3.Client, w.connections)
 	return clients, inParallel(len(clients), func(i int) (err error) {
-		config := clientv3.Config{Endpoints: endpoints(w.options, i), DialTimeout: w.timeout}
+		config := w.config(endpoints(w.options, i))
 		if w.saveReply != "" {
 			config.DialOptions = []grpc.DialOption{grpc.WithChainUnaryInterceptor(saveReplies(w.saveReply))}
 		}
@@ -160,6 +170,9 @@ func closedLoop(w *workload, clients []*clientv3.Client, m *meter, more func() b
 }
 
 func measure(w *workload, clients []*clientv3.Client) *result {
+	if w.feature != "" {
+		return runFeature(w, clients[0])
+	}
 	m := w.meter
 	if w.operations > 0 {
 		var sent atomic.Int64

@@ -115,7 +115,7 @@ def run_client(command: Sequence[object], system: System, options: Sequence[obje
 def run_go(scenario: str, system: System, *options: object, seconds: float = 0, warmup: float = 0) -> Json:
     """etcd has no bounded reads, so it gets serializable ones."""
     words = ["serializable" if word == "bounded" and system.is_etcd else word for word in options]
-    return run_client([go_driver(), scenario], system, words, seconds, warmup)
+    return run_client([go_driver(), scenario, *system.client_flags()], system, words, seconds, warmup)
 
 
 def run_go_during(action: Callable[[], object], scenario: str, system: System, *options: str, warmup: float) -> Json:

@@ -51,6 +51,10 @@ def provenance() -> Json:
                         "fdatasync_2k_us": fdatasync_us()}}
 
 
+def alike(machine: Json, other: Json) -> bool:
+    return all(machine[name] == other[name] for name in ("cpu", "cores"))
+
+
 def describe_build(found: Json) -> str:
     return f"Commit `{found['commit']}`" + (", with profile-guided optimization" if found.get("optimized") else "")
 

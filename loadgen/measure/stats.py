@@ -5,6 +5,7 @@ from collections.abc import Iterable
 from dataclasses import dataclass
 
 ROUNDS_MIN = 5
+ROUNDS_FEW = 3  # of the measurements that would take too long with more
 SPREAD_MAX = 2  # a control's highest sample over its lowest
 
 

@@ -4,6 +4,7 @@ import abc
 import contextlib
 import os
 import shutil
+import signal
 import subprocess
 import sys
 import tempfile
@@ -108,6 +109,14 @@ class Store(System):
     def kill(self) -> None: ...
 
     @abc.abstractmethod
+    def stop(self) -> None:
+        """Sends SIGTERM, and waits until the processes have exited."""
+
+    @abc.abstractmethod
+    def tools(self) -> tuple[str, str]:
+        """Returns the command-line tools for a running cluster and for backup files."""
+
+    @abc.abstractmethod
     def start(self, empty: bool = False) -> None:
         """Starts the killed processes, without their data if `empty`. Does not wait until they are ready."""
 
@@ -170,6 +179,14 @@ class Coppice(Store):
             elif node.name not in self.stopped:
                 print(f"{node.name} had exited:\n{self.cluster.last_lines(node.name)}", file=sys.stderr)
 
+    def stop(self) -> None:
+        if stubborn := self.cluster.stop([node.name for node in self.running()]):
+            raise RuntimeError(f"{stubborn[0]} did not exit after SIGTERM")
+
+    def tools(self) -> tuple[str, str]:
+        ctl = os.path.join(self.cluster.bin_dir, "coppicectl")
+        return ctl, ctl
+
     def start(self, empty: bool = False) -> None:
         for node in self.running():
             if empty:
@@ -217,11 +234,13 @@ class Attached(Coppice):
 class Etcd(Store):
     is_etcd = True
 
-    def __init__(self, voters: int, tls: bool = False, relay: Callable[[int], int] | None = None) -> None:
+    def __init__(self, voters: int, tls: bool = False, relay: Callable[[int], int] | None = None,
+                 flags: Sequence[str] = (), threads: int = 0) -> None:
         super().__init__()
         try:
             self.authority = Authority(os.path.join(self.folder, "tls")) if tls else None
-            self.cluster = etcd.Etcd(self.folder, voters, authority=self.authority, relay=relay)
+            self.cluster = etcd.Etcd(self.folder, voters, authority=self.authority, relay=relay,
+                                     flags=(*etcd.BENCHMARK_FLAGS, *flags), threads=threads)
         except BaseException:
             shutil.rmtree(self.folder, ignore_errors=True)
             raise
@@ -241,6 +260,16 @@ class Etcd(Store):
 
     def kill(self) -> None:
         self.cluster.stop()
+
+    def stop(self) -> None:
+        for index in range(len(self.cluster.members)):
+            self.cluster.end_member(index, signal.SIGTERM)
+
+    def tools(self) -> tuple[str, str]:
+        ctl, utl = (etcd.find_etcdutl(self.program, tool) for tool in ("etcdctl", "etcdutl"))
+        if not (ctl and utl):
+            raise RuntimeError("cannot build etcdctl and etcdutl: install Go")
+        return ctl, utl
 
     def start(self, empty: bool = False) -> None:
         for member in self.cluster.members if empty else ():

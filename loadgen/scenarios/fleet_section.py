@@ -1,14 +1,17 @@
 """Measures and renders the benchmarks' section about a fleet of agents, which has a saved run of its own."""
 
-import json
-from pathlib import Path
+import functools
+import statistics
+from collections.abc import Callable
 
 from measure import results
-from measure.rounds import FAILURES, Json, failure, progress
+from measure.rounds import Json, alternate, progress
+from measure.stats import ROUNDS_FEW
 from measure.systems import etcd
 from measure.tables import number, table
 from rehearsal import sites, steps
 from rehearsal.agents import Plan
+from scale_out.plan import counted
 
 KINDS = ("plain", "ecdsa", "rsa", "mutual", "password")
 AGENTS, QUICK_AGENTS = 2400, 60
@@ -28,7 +31,8 @@ METHOD = """\
 - **Memory** is the growth of the servers' anonymous memory, without the kernel's socket buffers.
 - **etcd hashes the password at every login**, so it gets fewer agents in that row, and too few
   to compare their memory or idle CPU.
-- **Each row is a single run**, and the time until all are back includes the agents' work on the same cores."""
+- **Each row has {rounds}.** Lost leases are the total, and the other figures medians.
+  The time until all are back includes the agents' work on the same cores."""
 
 
 def sample(system: str, kind: str, agents: int, idle_s: float) -> Json:
@@ -54,56 +58,77 @@ def quiet_sample(system: str, agents: int) -> Json:
 
 
 def measure(quick: bool) -> Json:
+    """Each sample has a new cluster. The systems take turns."""
     run: Json = {**results.provenance(), "peer": f"etcd {etcd.version_of(etcd.find())}", "ttl_s": TTL_S,
                  "agents": QUICK_AGENTS if quick else AGENTS, "samples": [], "quiet": [], "failures": []}
+
+    def add(part: str, what: str, take: Callable[[str], Json]) -> None:
+        found = alternate(what, {system: functools.partial(take, system) for system in sites.SYSTEMS},
+                          1 if quick else ROUNDS_FEW)
+        run[part] += [one for samples in found["rounds"] for one in samples.values()]
+        run["failures"] += found["failures"]
+
+    def of_kind(kind: str, system: str) -> Json:
+        agents = max(6, run["agents"] // HASHED_SHARE) if (system, kind) == ("etcd", "password") else run["agents"]
+        return sample(system, kind, agents, 0.2 if quick else Plan.idle_s)
+
     for kind in KINDS:
-        for system in sites.SYSTEMS:
-            agents = max(6, run["agents"] // HASHED_SHARE) if (system, kind) == ("etcd", "password") else run["agents"]
-            try:
-                run["samples"].append(sample(system, kind, agents, 0.2 if quick else Plan.idle_s))
-            except FAILURES as error:
-                run["failures"].append(failure(f"{system}, {kind}", error))
-    for system in sites.SYSTEMS:
-        try:
-            run["quiet"].append(quiet_sample(system, QUICK_AGENTS if quick else QUIET_AGENTS))
-        except FAILURES as error:
-            run["failures"].append(failure(f"{system}, after a compaction", error))
+        add("samples", kind, functools.partial(of_kind, kind))
+    add("quiet", "after a compaction", lambda system: quiet_sample(system, QUICK_AGENTS if quick else QUIET_AGENTS))
     return run
 
 
-def system_of(run: Json, found: Json) -> str:
-    return "Coppice" if found["system"] == "coppice" else str(run["peer"])
+def by_row(samples: list[Json]) -> list[list[Json]]:
+    rows: dict[object, list[Json]] = {}
+    for one in samples:
+        rows.setdefault((one.get("kind"), one["system"]), []).append(one)
+    return list(rows.values())
+
+
+def rounds_of(run: Json) -> int:
+    """Returns the rounds of the row that has the fewest."""
+    return min(map(len, by_row(run["samples"] + run.get("quiet", []))), default=0)
+
+
+def middle(row: list[Json], step: str, name: str) -> float | None:
+    """Returns the median, or the higher of two, so that a count stays whole."""
+    found = [one[step][name] for one in row if name in one[step]]
+    return statistics.median_high(found) if found else None
+
+
+def system_of(run: Json, row: list[Json]) -> str:
+    return "Coppice" if row[0]["system"] == "coppice" else str(run["peer"])
 
 
 def quiet_part(run: Json) -> list[str]:
     """Returns the paragraphs about a move after a compaction, or none if the run has not measured it."""
-    lines = [[system_of(run, found), f"{found['compact']['moves']:,} of {found['agents']:,}",
-              f"{found['compact']['relists']:,}", number(found["compact"]["back_s"], 2)]
-             for found in run.get("quiet", ())]
+    lines = [[system_of(run, row), f"{middle(row, 'compact', 'moves'):,} of {row[0]['agents']:,}",
+              f"{middle(row, 'compact', 'relists'):,}", number(middle(row, "compact", "back_s"), 2)]
+             for row in by_row(run.get("quiet", []))]
     if not lines:
         return []
     return [QUIET, table(["System", "Moved", "Lists after the move", "All back, s"], lines),
             results.describe(run["quiet"][0]["provenance"])]
 
 
-def line(run: Json, found: Json) -> list[str]:
-    start, kill = found["start"], found["kill"]
-    cpu_us = kill.get("cpu_us")
-    return [sites.Kind.parse(found["kind"]).label(), system_of(run, found),
-            f"{kill['moves']:,} of {found['agents']:,}", number(cpu_us, 2), number(cpu_us and 1e6 / cpu_us, 2),
-            number(kill["back_s"], 2), f"{sum(row[name] for row in (start, kill) for name in ('lost', 'overdue')):,}",
-            *(number(value, 2) if found["agents"] == run["agents"] else "n/a"
-              for value in (start["agent_kib"], 1000 * start["idle_cores"]))]
+def line(run: Json, row: list[Json]) -> list[str]:
+    cpu_us, idle_cores, agents = middle(row, "kill", "cpu_us"), middle(row, "start", "idle_cores"), row[0]["agents"]
+    lost = sum(one[step][name] for one in row for step in ("start", "kill") for name in ("lost", "overdue"))
+    return [sites.Kind.parse(row[0]["kind"]).label(), system_of(run, row),
+            f"{middle(row, 'kill', 'moves'):,} of {agents:,}", number(cpu_us, 2), number(cpu_us and 1e6 / cpu_us, 2),
+            number(middle(row, "kill", "back_s"), 2), f"{lost:,}",
+            *(number(value, 2) if agents == run["agents"] else "n/a"
+              for value in (middle(row, "start", "agent_kib"), idle_cores and 1000 * idle_cores))]
 
 
-def text(saved: Path) -> str:
+def text(run: Json | None) -> str:
     """Returns the section's figures and their method."""
-    if not saved.exists():
+    if not run:
         return NOT_MEASURED
-    run = json.loads(saved.read_bytes())
     head = ["Agents", "System", "Moved", "CPU per move, µs", "Moves per core and second", "All back, s", "Lost leases",
             "KiB per agent", "Idle CPU, ms/s"]
     smoke = ["**This is a smoke run at a reduced size. Its figures mean nothing.**"] if run["agents"] < AGENTS else []
-    return "\n\n".join([*smoke, table(head, [line(run, found) for found in run["samples"]]),
-                        *(f"**Failed:** {failed}" for failed in run["failures"]), METHOD.format(**run),
+    return "\n\n".join([*smoke, table(head, [line(run, row) for row in by_row(run["samples"])]),
+                        *(f"**Failed:** {failed}" for failed in run["failures"]),
+                        METHOD.format(**run, rounds=counted(rounds_of(run), "round")),
                         results.describe(run), *quiet_part(run)])

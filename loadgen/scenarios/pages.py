@@ -7,19 +7,22 @@ from collections.abc import Sequence
 from pathlib import Path
 
 from measure import results
-from measure.rounds import Json, Rounds, inconclusive, median, values
-from measure.stats import ROUNDS_MIN
-from measure.tables import number, quotient, spread, table
+from measure.rounds import Json, inconclusive, median, values
+from measure.stats import ROUNDS_FEW, ROUNDS_MIN
+from measure.tables import number, quotient, table
 from scale_out import benchmark, results_page
+from scale_out.plan import counted
 
-from . import fleet_section, joining, scale_out_sections
-from .rows import ROWS, SCALE_OUT, SECTIONS
+from . import breadth_pages, fleet_section, joining, losses, scale_out_sections
+from .cells import both, brief, compared, figure, is_worse, label, ratio, relative, rounds_of
+from .rows import ROWS, SCALE_OUT, abridged, names_in
 from .setups import ROUND_TRIP_MS
 
 RESULTS = Path("results", "benchmarks")
 CORES_RUN = RESULTS / "cores" / "run.json"  # from read-scale-out --only cores --name benchmarks/cores
 FLEET_RUN = RESULTS / "fleet" / "run.json"  # from benchmarks.py --fleet
 PGO_RUN = RESULTS / "pgo" / "run.json"  # from benchmarks.py --pgo
+BREADTH_PAGE = RESULTS / "breadth.md"
 README_PART = re.compile(r"(?<=<!-- loadgen/benchmarks.py writes from here -->\n).*?(?=<!-- to here -->)", re.S)
 README_TEMPLATES = ("README.md.in", "README-scale-out.md.in")  # one for each part, in order
 LEFT_OUT = "The section `attach` is left out: it needs etcd 3.5.18 or newer, and the peer is {peer}."
@@ -33,7 +36,8 @@ FIGURES = {"cpu_us": "Server CPU, µs", "voter_us": "- voters", "learner_us": "-
            "alone_ms": "p99 alone, ms", "slowdown": "p99 over p99 alone", "source_s": "Source's CPU for the join, s",
            "joiner_s": "Learner's CPU for the join, s", "restart_s": "Restart, to the first read, s",
            "restart_cpu_s": "Learner's CPU for the restart, s", "written": "Bytes written per byte put",
-           "store_mib": "Largest store after a cycle, MiB"}
+           "store_mib": "Largest store after a cycle, MiB", "cpu_ms_s": "Server CPU, ms/s",
+           "served": "Served per second"}
 TIERS = "5 voters, 5 learners{}; 5 etcd members"
 TRIO = "3 voters, 1 learner, {}; 3 etcd members"
 # The README's table: the text, row, figure and layout of each line.
@@ -48,28 +52,6 @@ HEADLINES = (("Linearizable reads/s of 10,000 keys, through proxies", "read-spre
 # The rows that --pgo measures, and their labels.
 PGO_ROWS = {"read-spread": "Read among 10,000 keys, through proxies",
             "read-learners": "Read of one key, directly at learners", "put-sustained": "Sustained put"}
-# What the README calls a row that etcd wins, if not by its label.
-TOPICS = {"watch-now": "opening a watch without a start revision", "handshake": "TLS handshakes",
-          "program-size": "program size", "compaction": "compaction"}
-# The known reason for a row's loss.
-CAUSES = {"watch-now": "It waits for a ReadIndex round, unless the listener has `watch-start=local`.",
-          "far-reader": "It waits for the lease's distant holder.",
-          "attach-reads": "Each ReadIndex round asks etcd too.",
-          **dict.fromkeys(("attach-delay", "attach-lag"), "Events pass through both clusters."),
-          "attach-load": "Coppice copies 1 GB from etcd meanwhile, on the same disk and cores.",
-          "attach-cutover": "Writes pause once, and none fails. etcd's figure is without a cutover."}
-
-
-def rounds_of(run: Json, name: str) -> Rounds:
-    return list(run["rows"].get(name, {}).get("rounds", []))
-
-
-def label(run: Json, name: str) -> str:
-    return ROWS[name].label.format(**run["plan"])
-
-
-def names_in(*sections: str) -> list[str]:
-    return [row.name for section in SECTIONS if section.name in sections for row in section.rows]
 
 
 def known(run: Json, names: Sequence[str]) -> list[str]:
@@ -81,49 +63,6 @@ def left_out(run: Json) -> list[str]:
     """Returns the rows that cannot be measured with the run's peer."""
     version = re.match(r"etcd (\d+)\.(\d+)\.(\d+)", run["peer"])
     return [] if version and tuple(map(int, version.groups())) >= (3, 5, 18) else names_in("attach")
-
-
-def figure(run: Json, name: str, side: str, value: str) -> str:
-    return spread(values(rounds_of(run, name), side, value))
-
-
-def middle(run: Json, name: str, side: str, value: str) -> str:
-    return number(median(values(rounds_of(run, name), side, value)))
-
-
-def is_worse(found: float | None, value: str) -> bool:
-    return found is not None and (found < 1 if value == "per_s" else found > 1)
-
-
-def bold_if_worse(text: str, found: float | None, value: str) -> str:
-    return f"**{text}**" if is_worse(found, value) else text
-
-
-def relative(run: Json, name: str, value: str, side: str = "coppice") -> float | None:
-    return quotient(*(median(values(rounds_of(run, name), each, value)) for each in (side, "peer")))
-
-
-def ratio(run: Json, name: str, value: str, side: str = "coppice", unit: str = "") -> str:
-    found = relative(run, name, value, side)
-    text = number(found, 3 if found and 0.95 < found < 1.05 else 2) + unit * (found is not None)
-    if inconclusive(rounds_of(run, name), value):
-        return f"**{text}**, inconclusive" if is_worse(found, value) else "inconclusive"
-    return bold_if_worse(text, found, value)
-
-
-def both(run: Json, name: str, value: str, side: str = "coppice") -> list[str]:
-    """Returns the medians of a side and of the peer, for a table without ratios."""
-    return [bold_if_worse(middle(run, name, side, value), relative(run, name, value, side), value),
-            middle(run, name, "peer", value) + (", inconclusive" if inconclusive(rounds_of(run, name), value) else "")]
-
-
-def brief(run: Json, name: str, value: str, side: str = "coppice") -> list[str]:
-    """Like `compared`, without the ranges."""
-    return [middle(run, name, side, value), middle(run, name, "peer", value), ratio(run, name, value, side, "x")]
-
-
-def compared(run: Json, name: str, value: str) -> list[str]:
-    return [figure(run, name, "coppice", value), figure(run, name, "peer", value), ratio(run, name, value)]
 
 
 def has_scale_out(run: Json) -> bool:
@@ -174,49 +113,14 @@ def pgo_section(pgo: Json) -> str:
         "rounds": pgo["plan"]["rounds"], "seconds": f"{pgo['plan']['seconds']:g}"}).rstrip()
 
 
-def standalone_losses(run: Json) -> list[str]:
-    """Returns the rows whose main figure etcd wins against a cluster that is not attached to it."""
-    return [name for name, row in ROWS.items() if name not in names_in("attach", "loops")  # loops has no etcd
-            and is_worse(relative(run, name, row.value), row.value)]
-
-
-def losses_table(run: Json) -> str:
-    def main(name: str, prefix: str = "") -> tuple[str, str, str, str]:
-        text, value = label(run, name), ROWS[name].value
-        if name in names_in("latency"):
-            text = f"Read p99, ms, at {text}"
-        elif value == "cpu_us" and not prefix:
-            text += ", CPU µs"
-        return prefix + text, name, value, "coppice"
-
-    attached = "In front of etcd: "
-    lines = [*map(main, standalone_losses(run)),
-             ("Write under a read lease, p50, ms", "far-reader", "write_ms", "leased"),
-             (f"{attached}Read at {run['plan']['low_rate']:,}/s, p50, ms", "attach-reads", "p50_ms", "coppice"),
-             *(main(name, attached) for name in names_in("attach"))]
-    return table(["Measurement", "Coppice", "etcd", "Ratio", "Why"],
-                 [[text, *brief(run, name, value, side), CAUSES.get(name, "")] for text, name, value, side in lines
-                  if is_worse(relative(run, name, value, side), value)])
-
-
-def losses_sentence(run: Json) -> str:
-    topics = [TOPICS.get(name, f'"{label(run, name)}"') for name in standalone_losses(run)]
-    if is_worse(relative(run, "far-reader", "write_ms", "leased"), "write_ms"):
-        topics.append("writes under a read lease")
-    listed = " and ".join(filter(None, (", ".join(topics[:-1]), *topics[-1:])))
-    text = f"\netcd [does better](docs/benchmarks.md#where-it-loses) at {listed}." if topics else ""
-    if is_worse(relative(run, "attach-cutover", "max_ms"), "max_ms"):
-        text += "\nRunning Coppice in front of etcd adds latency, and the cutover from etcd pauses writes."
-    return text
-
-
 def updates(run: Json) -> str:
-    """Names the rows that --update measured with other programs."""
+    """Names the sections and rows that were measured with other programs or on another machine."""
     updated: dict[str, list[str]] = {}
     for name, row in run["rows"].items():
         if own := row.get("provenance"):
-            updated.setdefault(results.describe(own), []).append(f"`{name}`")
-    return "".join(f" Measured separately: {', '.join(names)}. {source}" for source, names in updated.items())
+            updated.setdefault(results.describe(own), []).append(name)
+    return "".join(f" Measured separately: `{'`, `'.join(abridged(names))}`. {source}"
+                   for source, names in updated.items())
 
 
 def provenance(run: Json) -> str:
@@ -230,14 +134,27 @@ def incomplete(run: Json, names: Sequence[str]) -> list[str]:
 
 
 def round_counts(run: Json) -> list[int]:
-    return sorted({len(row["rounds"]) for name, row in run["rows"].items() if not ROWS[name].exact} - {0}) or [0]
+    """Leaves out the rows that have fewer rounds by design."""
+    return sorted({len(row["rounds"]) for name, row in run["rows"].items() if ROWS[name].rounds == ROUNDS_MIN} - {0})
+
+
+def rounds_sentence(run: Json, fleet: Json | None) -> str:
+    """Says which published figures have fewer rounds than all should."""
+    fewest = {"the disk writes": len(rounds_of(run, "disk-writes")),
+              "the [fleet of agents](#a-fleet-of-agents)": fleet_section.rounds_of(fleet) if fleet else 0,
+              "some [scale-out](#how-it-scales) rows": run[SCALE_OUT]["args"]["rounds"] if has_scale_out(run) else 0}
+    few = [f"{text} ({counted(count, 'round')})" for text, count in fewest.items() if 0 < count < ROUNDS_FEW]
+    if run["plan"]["rounds"] < ROUNDS_FEW:
+        return f"Figures are medians of {counted(run['plan']['rounds'], 'round')}."
+    return (f"The program's size is exact. Other figures are medians of at least {ROUNDS_FEW} rounds"
+            + f", except {losses.listed(few)}" * bool(few) + ".")
 
 
 def warnings(run: Json) -> str:
     text = SMOKE if run["plan"]["scale"] < 1 else ""
     if missing := incomplete(run, [*known(run, list(ROWS)), SCALE_OUT]):
         text += f"\n**Measurements with failed or missing rounds: {len(missing)}.**\n"
-    if 0 < round_counts(run)[0] < ROUNDS_MIN:
+    if min(round_counts(run), default=ROUNDS_MIN) < ROUNDS_MIN:
         text += f"\n**Figures were measured fewer than {ROUNDS_MIN} times, so the ranges may understate the noise.**\n"
     return text
 
@@ -246,7 +163,7 @@ def summary(run: Json) -> str:
     """Returns the README's table."""
     def source(name: str) -> str:
         own = run["rows"].get(name, {}).get("provenance")
-        return f" (commit `{own['commit']}`)" if own else ""
+        return f" (commit `{own['commit']}`)" if own and own["commit"] != run.get("commit") else ""
 
     return table(["On real cores", "Coppice", run["peer"], "Ratio", "Better is", "Layout"],
                  [[text + source(name), *brief(run, name, value), "Higher" if value == "per_s" else "Lower", layout]
@@ -256,7 +173,7 @@ def summary(run: Json) -> str:
 def tables(run: Json) -> Json:
     head = ["Measurement", "Coppice", "etcd", "Ratio"]
     return {
-        "summary": summary(run), "losses": losses_table(run),
+        "summary": summary(run), "losses": losses.section(run),
         "requests": table(["Request", "Coppice, per s", "etcd, per s", "Ratio", "Coppice, CPU µs", "etcd, CPU µs",
                            "Ratio"],
                           [[label(run, name), *brief(run, name, "per_s"), *brief(run, name, "cpu_us")]
@@ -276,9 +193,9 @@ def tables(run: Json) -> Json:
             for text, value in (("Read, p50", "p50_ms"), ("Read, p99", "p99_ms"), ("Write, p50", "write_ms"))])}
 
 
-def fields(run: Json, cores: Json | None, pgo: Json | None) -> Json:
-    """Returns what the templates may name. `cores` and `pgo` are the saved runs of those parts."""
-    counts = round_counts(run)
+def fields(run: Json, cores: Json | None, pgo: Json | None, fleet: Json | None) -> Json:
+    """Returns what the templates may name. The other arguments are the saved runs of those parts."""
+    counts = round_counts(run) or [0]
     light = [found for name in names_in("latency") if (found := relative(run, name, "cpu_us"))]
     return {
         "light_load": f"{number(min(light), 2)}x to {number(max(light), 2)}x" if light else "not measured",
@@ -289,7 +206,9 @@ def fields(run: Json, cores: Json | None, pgo: Json | None) -> Json:
         "provenance": provenance(run), "build": results.describe_build(run), "peer": run["peer"],
         "cores": run["machine"]["cores"], "seconds": f"{run['plan']['seconds']:g}", "round_trip": ROUND_TRIP_MS,
         "rounds": " to ".join(map(str, sorted({counts[0], counts[-1]}))), "cycles": joining.CYCLES,
-        "loops": f"{number(relative(run, 'read-loops', 'cpu_us'), 2)} times", "standalone_losses": losses_sentence(run)}
+        "loops": f"{number(relative(run, 'read-loops', 'cpu_us'), 2)} times", "standalone_losses": losses.sentence(run),
+        "fleet": fleet_section.text(fleet), "breadth": breadth_pages.sections(run),
+        "samples": rounds_sentence(run, fleet), "disk_rounds": counted(len(rounds_of(run, "disk-writes")), "round")}
 
 
 def details_of(run: Json, name: str) -> str:
@@ -307,7 +226,8 @@ def details_of(run: Json, name: str) -> str:
 def details(run: Json) -> str:
     parts = ["# Benchmarks in detail", f"{provenance(run)} Figures are medians with their range over the rounds. "
              "With one round, a figure is a single sample. [run.json](run.json) has every sample.",
-             *(details_of(run, name) for name in ROWS if name in run["rows"])]
+             "The section `breadth` has [a page of its own](breadth.md).",
+             *(details_of(run, name) for name in ROWS if name in run["rows"] and name not in names_in("breadth"))]
     if SCALE_OUT in run:
         parts += [f"## {SCALE_OUT}", scale_out_fields(run)["scale_out_details"]]
     return "\n\n".join(parts)
@@ -317,16 +237,20 @@ def filled(template: str, found: Json) -> str:
     return string.Template(Path(__file__).with_name(template).read_text(encoding="utf-8")).substitute(found)
 
 
+def saved(path: Path) -> Json | None:
+    return dict(json.loads(path.read_bytes())) if path.exists() else None
+
+
 def write_pages(run: Json, root: Path) -> None:
     """Writes the text files below `root`, in the checkout's layout."""
     results.write(root / RESULTS / "README.md", details(run))
+    results.write(root / BREADTH_PAGE, breadth_pages.page(run))
     if not run["plan"]["against"]:  # the manual is about etcd
-        cores, readme = None, root / "README.md"
-        if (saved := root / CORES_RUN).exists():
-            cores = scale_out_sections.without_baseline(json.loads(saved.read_bytes()))
-            results.write(saved.with_name("README.md"), results_page.page(cores, ()))
-        pgo = json.loads((root / PGO_RUN).read_bytes()) if (root / PGO_RUN).exists() else None
-        found = fields(run, cores, pgo) | {"fleet": fleet_section.text(root / FLEET_RUN)}
+        readme = root / "README.md"
+        if cores := saved(root / CORES_RUN):
+            cores = scale_out_sections.without_baseline(cores)
+            results.write((root / CORES_RUN).with_name("README.md"), results_page.page(cores, ()))
+        found = fields(run, cores, saved(root / PGO_RUN), saved(root / FLEET_RUN))
         results.write(root / "docs" / "benchmarks.md", filled("benchmarks.md.in", found))
         if readme.exists():
             parts = (f"\n{filled(template, found)}\n" for template in README_TEMPLATES)

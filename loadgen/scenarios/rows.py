@@ -1,17 +1,20 @@
 """The rows of the benchmarks, in the order in which they run: the most important first."""
 
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field
 from functools import partial
 
 from measure.rounds import Sample
+from measure.stats import ROUNDS_FEW, ROUNDS_MIN
 from measure.systems import Store
 
-from . import attach, joining, limits, samples
+from . import attach, breadth, everyday, joining, limits, samples
 from .samples import WRITTEN, Keys, Load
 from .setups import Plan, Setup, in_front, many_loops, only_etcd, shaped, two_regions
 
 Measure = Callable[[Store, Plan], Sample]
+PROXY = "proxy"  # the side of a feature's row that goes through a proxy
+PEER_PROXY = "peer-proxy"  # its control, if the peer is another build
 
 
 @dataclass(frozen=True)
@@ -23,9 +26,13 @@ class Row:
     keys: Keys | None = None  # written before the first round
     beside: Mapping[str, Measure] = field(default_factory=dict)  # further sides, which are given Coppice
     value: str = "cpu_us"  # the main figure of its samples
-    exact: bool = False  # its value hardly varies, so it has one round
+    rounds: int = ROUNDS_MIN  # in a default run; 1 is for a value that is exact
     at_peer: Mapping[str, Measure] = field(default_factory=dict)  # sides that are given the peer, "peer" included
     note: str = ""  # printed below its table in the detailed report
+
+    def rounds_in(self, plan: Plan) -> int:
+        """A plan with more rounds than the default gives them to every row that is not exact."""
+        return plan.rounds if plan.rounds > ROUNDS_MIN and self.rounds > 1 else min(plan.rounds, self.rounds)
 
 
 @dataclass(frozen=True)
@@ -58,6 +65,21 @@ def watch(name: str, label: str, keys: Keys, *flags: str, setup: Setup = TIERS) 
 
 def front(name: str, label: str, measure: attach.Measure, value: str, keys: Keys | None = None) -> Row:
     return Row(name, label, in_front, measure, keys, value=value, at_peer={"proxied": attach.proxied(measure)})
+
+
+def feature(setup: Setup, one: breadth.Feature) -> Row:
+    return Row(one.name, one.label, setup, one.measure, one.keys, {PROXY: one.proxied} if one.proxied else {},
+               "cpu_ms", ROUNDS_FEW)
+
+
+def everyday_rows(name: str, layout: str, setup: Setup) -> list[Row]:
+    """The idle row is the first, so that it pays for no flush of the others' writes."""
+    def row(load: str, text: str, measure: Measure, keys: Keys | None = None) -> Row:
+        return Row(f"{name}-{load}", f"{layout}, {text}", setup, measure, keys, value="cpu_ms_s", rounds=ROUNDS_FEW)
+
+    return [row("idle", "idle", everyday.idle),
+            row("low", "{low_rate:,} requests/s", partial(everyday.mixed, "low_rate"), everyday.KEYS),
+            row("high", "{high_rate:,} requests/s", partial(everyday.mixed, "high_rate"), everyday.KEYS)]
 
 
 def paged_list(store: Store, plan: Plan) -> Sample:
@@ -100,7 +122,10 @@ SECTIONS = (
     Section("local-watches", 20, (
         watch("watch-local", "Opening a watch without a start revision, with `watch-start=local`", WATCHED,
               "--from-now", setup=LOCAL_WATCHES),)),
-    Section("scale-out", 3400, ()),  # runs scale_out/benchmark.py instead of rows
+    Section("everyday", 240, tuple(row for name, (layout, setup) in everyday.LAYOUTS.items()
+                                   for row in everyday_rows(name, layout, setup))),
+    Section("breadth", 520, tuple(feature(group.setup, one) for group in breadth.GROUPS for one in group.features)),
+    Section("scale-out", 5400, ()),  # runs scale_out/benchmark.py instead of rows
     Section("failover", 110, (
         Row("outage", "Write outage when the leader hangs, s", TRIO, samples.outage, value="seconds"),)),
     Section("sustained", 450, (
@@ -113,7 +138,7 @@ SECTIONS = (
         Row("cold-start", "Cold start to the first put, s", SINGLE, samples.cold_start, value="seconds"),
         Row("idle-memory", "Idle memory, MiB", SINGLE, samples.idle_memory, value="mib"),
         Row("program-size", "Stripped program and its libraries, MiB", SINGLE, samples.program_size, value="mib",
-            exact=True))),
+            rounds=1))),
     Section("large", 210, (
         Row("compaction", "Compact 300,000 versions and defragment, CPU ms", LARGE, samples.compaction,
             value="cpu_ms"),
@@ -123,10 +148,10 @@ SECTIONS = (
             samples.MILLION, value="seconds"),
         Row("du", "Count a million keys, CPU ms", LARGE, samples.key_usage, samples.MILLION,
             value="cpu_ms"))),
-    Section("joining", 310, (
+    Section("joining", 880, (
         Row("join", "A learner joins and restarts", joining.restored, joining.join, value="seconds"),
         Row("disk-writes", "Scattered updates with compactions", joining.restored, joining.disk_writes,
-            value="written", exact=True))),
+            value="written", rounds=ROUNDS_FEW))),
     Section("loops", 30, (
         Row("read-loops", "Read with 32 event loops in each proxy, against one loop", many_loops,
             SPREAD_READS.measure, SPREAD),)),
@@ -156,3 +181,15 @@ SECTIONS = (
 )
 ROWS = {row.name: row for section in SECTIONS for row in section.rows}
 SCALE_OUT = "scale-out"
+ORDER = [name for section in SECTIONS for name in [row.name for row in section.rows] or [SCALE_OUT]]
+
+
+def names_in(*sections: str) -> list[str]:
+    return [row.name for section in SECTIONS if section.name in sections for row in section.rows]
+
+
+def abridged(names: Sequence[str]) -> list[str]:
+    """Replaces the names of all of a section's rows, if it has several, by the section's."""
+    whole = {row.name: section.name for section in SECTIONS for row in section.rows
+             if len(section.rows) > 1 and all(other.name in names for other in section.rows)}
+    return list(dict.fromkeys(whole.get(name, name) for name in names))

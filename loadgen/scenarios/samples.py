@@ -43,11 +43,14 @@ class Keys:
     def options(self, plan: Plan) -> list[object]:
         return ["--prefix", self.prefix, "--keys", plan.scaled(self.count), "--value-size", self.value_bytes]
 
-    def write(self, store: Store, plan: Plan) -> None:
+    def fill(self, store: Store, plan: Plan) -> None:
         requests = math.ceil(plan.scaled(self.writes or self.count) / TXN_KEYS)
         options = [*self.options(plan), "--clients", 4, "--operations", requests]
         if run_go("fill", store, *options)["bad"]:  # an election on the busy machine need not cost the row
             checked(run_go("fill", store, *options))
+
+    def write(self, store: Store, plan: Plan) -> None:
+        self.fill(store, plan)
         if not store.is_etcd:
             store.defragment()
         store.await_idle()
@@ -186,11 +189,15 @@ def answers(store: System, method: str, body: object) -> bool:
         return False
 
 
+def await_answer(store: Store, method: str, every_s: float) -> None:
+    eventually(lambda: answers(store, method, {"key": gateway.b64("started")}), START_LIMIT_S, every_s)
+
+
 def time_to_answer(store: Store, method: str, empty: bool) -> Sample:
     store.kill()
     began = time.monotonic()
     store.start(empty)
-    eventually(lambda: answers(store, method, {"key": gateway.b64("started")}), START_LIMIT_S, 0.002 if empty else 0.02)
+    await_answer(store, method, 0.002 if empty else 0.02)
     return {"seconds": time.monotonic() - began}
 
 

@@ -9,7 +9,7 @@ from typing import Any
 from cluster import Cluster
 from measure import regions
 from measure.stats import ROUNDS_MIN
-from measure.systems import BIN, Attached, Coppice, Etcd, Store
+from measure.systems import BIN, ROLES, Attached, Coppice, Etcd, Store
 
 ROUND_TRIP_MS = 60
 
@@ -38,9 +38,15 @@ Pair = tuple[Store, Store]
 Setup = Callable[[Plan], contextlib.AbstractContextManager[Pair]]
 
 
-def shaped(voters: int, learners: int, proxies: int, tls: bool = False, listener_options: str = "") -> Setup:
-    """Returns the setup in which Coppice has this shape, and etcd as many members as it has voters."""
+def shaped(voters: int, learners: int, proxies: int, tls: bool = False, listener_options: str = "", *,
+           threads: int = 0, auth_token: str = "") -> Setup:
+    """Returns the setup in which Coppice has this shape, and etcd as many members as it has voters. `threads` are
+    those of each process, and `auth_token` is both systems' flag of that name."""
     untyped: Any = Cluster
+    shared = [f"--auth-token={auth_token}"] * bool(auth_token)
+    own = [f"--threads={threads}"] * bool(threads) + ["--client-cert-auth"] * bool(auth_token and tls)
+    flags = {role: shared + own for role in ROLES}
+    flags["voter"] += ["--auth-allow-unverified-peers"] * bool(auth_token and not tls)
 
     class WithOptions(untyped):  # type: ignore[misc]
         def command(self, node: Any) -> list[str]:
@@ -49,11 +55,12 @@ def shaped(voters: int, learners: int, proxies: int, tls: bool = False, listener
             return words
 
     def coppice(bin_dir: str) -> Coppice:
-        return Coppice(voters, learners, proxies, tls=tls, bin_dir=bin_dir, make_cluster=WithOptions)
+        return Coppice(voters, learners, proxies, flags, tls=tls, bin_dir=bin_dir, make_cluster=WithOptions)
 
     @contextlib.contextmanager
     def setup(plan: Plan) -> Iterator[Pair]:
-        with coppice(BIN) as ours, coppice(plan.against) if plan.against else Etcd(voters, tls) as peer:
+        with (coppice(BIN) as ours,
+              coppice(plan.against) if plan.against else Etcd(voters, tls, flags=shared, threads=threads) as peer):
             yield ours, peer
 
     return setup

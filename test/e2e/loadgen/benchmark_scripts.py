@@ -14,7 +14,7 @@ import harness
 ROOT = Path(harness.ROOT)
 LOADGEN = ROOT / "loadgen"
 GENERATED = ("README.md", "docs/benchmarks.md", "results/benchmarks/run.json", "results/benchmarks/README.md",
-             "results/benchmarks/cores/README.md")
+             "results/benchmarks/cores/README.md", "results/benchmarks/breadth.md")
 
 
 def run(script, *arguments, status=0, **variables):
@@ -32,11 +32,12 @@ def a_quick_run_fills_every_table(out):
     shutil.copy(ROOT / "README.md", out)
     shutil.copytree(ROOT / "results/benchmarks/cores", out / "results/benchmarks/cores")
     run("benchmarks.py", "--quick", "--out", out)
-    for name in ("docs/benchmarks.md", "README.md"):
+    for name in ("docs/benchmarks.md", "README.md", "results/benchmarks/breadth.md"):
         text = (out / name).read_text()
         assert "| - |" not in text and "failed" not in text, text
     page = (out / "docs/benchmarks.md").read_text()
     assert page.count("Each server has 16 emulated cores") == 1
+    assert page.partition("### Everyday rates")[2].partition("### Every feature")[0].count(" voters") >= 6
     assert "| grpc-proxy |" in page.partition("## In front of etcd")[2]
     assert (out / "docs/scale-out.png").read_bytes().startswith(b"\x89PNG")
 
@@ -60,9 +61,10 @@ def updated_rows_name_their_own_commit(out):
     run("benchmarks.py", "--update", "joining", "--out", out)
     after, page = saved(out), (out / "docs/benchmarks.md").read_text()
     assert after["commit"] == "0000000" and after["rows"]["read"] == before["rows"]["read"]
-    older, _, newer = page.partition("Measured separately: `join`, `disk-writes`. ")
+    older, _, newer = page.partition("Measured separately: `joining`. ")
     assert "Commit `0000000`" in older and newer.startswith(f"Commit `{after['rows']['join']['provenance']['commit']}`")
-    assert all(sample["written"] > 1 for sample in after["rows"]["disk-writes"]["rounds"][0].values())
+    assert [sample["written"] > 1 for samples in after["rows"]["disk-writes"]["rounds"]
+            for sample in samples.values()] == [True] * 4
     run("benchmarks.py", "--redraw", "--out", out)
     assert (out / "docs/benchmarks.md").read_text() == page
 
@@ -72,10 +74,44 @@ def a_stopped_run_resumes_with_the_rows_that_it_lacks(out):
                   status=1)
     before = saved(out)
     assert "--resume" in stopped.stderr and before["pending"] == ["program-size"] and not (out / "docs").exists()
+    before["machine"]["cpu"] = "Another model"
+    (out / "results/benchmarks/run.json").write_text(json.dumps(before))
     run("benchmarks.py", "--resume", "--out", out)
     after = saved(out)
+    assert "Measured separately: `program-size`." in (out / "docs/benchmarks.md").read_text()
     assert list(after["rows"]) == ["cold-start", "program-size"] and not after["pending"]
     assert after["rows"]["cold-start"] == before["rows"]["cold-start"]
+
+
+def the_scale_out_section_stops_between_samples(out):
+    run("benchmarks.py", "--quick", "--only", "scale-out", "--minutes=1e-6", "--out", out, status=1)
+    before = saved(out)
+    run("benchmarks.py", "--resume", "--out", out)
+    after, first = saved(out), before["scale-out"]["samples"]
+    assert before["pending"] == ["scale-out"] and not after["pending"] and not after["scale-out"]["failures"]
+    kept = after["scale-out"]["samples"] + after["scale-out"]["discarded"]
+    assert first and all(sample in kept for sample in first) and len(first) < len(after["scale-out"]["samples"])
+
+
+def features_are_compared_with_another_build_and_count_the_command(out):
+    run("benchmarks.py", "--quick", "--only", "one-get,one-ctl-version", "--against", harness.BIN_DIR, "--out", out)
+    rows = saved(out)["rows"]
+    assert [sorted(samples) for samples in rows["one-get"]["rounds"]] == [
+        ["coppice", "peer", "peer-proxy", "proxy"]] * 2, rows
+    # The command calls no server, and no process starts in 0.1 ms.
+    assert all(sample["cpu_ms"] > 0.1 for sample in rows["one-ctl-version"]["rounds"][0].values()), rows
+    assert "| Get (`one-get`) | Time |" in (out / "results/benchmarks/breadth.md").read_text()
+
+
+def a_command_that_prints_a_wrong_result_fails_its_row(out):
+    (out / "bin").mkdir()
+    for name in ("coppice-voter", "coppice-proxy"):
+        (out / "bin" / name).symlink_to(Path(harness.BIN_DIR, name).resolve())
+    (out / "bin/coppicectl").write_text("#!/bin/sh\n")
+    (out / "bin/coppicectl").chmod(0o700)
+    run("benchmarks.py", "--quick", "--only", "one-ctl-get", "--against", out / "bin", "--out", out, status=1)
+    row = saved(out)["rows"]["one-ctl-get"]
+    assert sorted(row["rounds"][0]) == ["coppice", "proxy"] and "wrong reply" in row["failures"][0], row
 
 
 def the_manual_is_what_the_saved_run_gives(out):
@@ -161,6 +197,9 @@ def main():
     results = harness.Results()
     for case in (a_quick_run_fills_every_table, a_row_is_redone_only_into_a_run_of_the_same_commit,
                  a_stopped_run_resumes_with_the_rows_that_it_lacks, updated_rows_name_their_own_commit,
+                 the_scale_out_section_stops_between_samples,
+                 features_are_compared_with_another_build_and_count_the_command,
+                 a_command_that_prints_a_wrong_result_fails_its_row,
                  the_manual_is_what_the_saved_run_gives, the_fleet_is_measured_without_touching_other_sections,
                  only_a_complete_comparison_with_the_plain_build_is_published,
                  a_failed_setup_is_recorded_and_the_run_goes_on,
