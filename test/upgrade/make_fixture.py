@@ -26,6 +26,8 @@ Run it with the programs of the release in question. test/e2e/config/old_data.py
     release-0.14         --leases --auth --attach
     release-0.15         --leases --auth --members --restore --read-leases
     release-0.16         --leases --auth --members --restore --read-leases --stamps
+    release-0.17         --leases --auth --members --restore --read-leases --stamps
+    release-0.17-deletes --leases --deletes
 """
 
 import argparse
@@ -37,7 +39,7 @@ import tarfile
 import tempfile
 
 from harness import COPPICECTL, Cluster, coppice, eventually
-from support import attached
+from support import attached, quiet
 from support.network import namespaces
 from support.releases import FIXTURES, ctl, grant, history, identity, read_lease, read_lease_list, stamps, try_ctl
 
@@ -131,6 +133,10 @@ def fill(cluster, args):
         start_all(cluster)
     if args.unix_peer:
         add_member(cluster, "spare", "--learner", "--peer-urls=unix://spare:1")
+    if args.deletes:  # only the delete table still knows of this key
+        quiet.put(cluster, "swept/key")
+        expected["swept_at"] = quiet.delete(cluster, "swept/key")
+        quiet.compact(cluster)
     stamped = [ctl(cluster, "l1", "put", "stamped", str(n)) for n in range(STAMPED_PUTS if args.stamps else 0)]
     cluster.stop(cluster.config["names"])
     start_all(cluster)
@@ -162,7 +168,7 @@ def main():
     parser.add_argument("name")
     parser.add_argument("bin_dir")
     for option in ("--leases", "--members", "--restore", "--unix-peer", "--auth", "--read-leases", "--attach",
-                   "--stamps", "--crash"):
+                   "--stamps", "--deletes", "--crash"):
         parser.add_argument(option, action="store_true")
     args = parser.parse_args()
     if not namespaces.enter():  # where the ports stored in a fixture are free

@@ -12,7 +12,7 @@ import tempfile
 from unittest import mock
 
 from harness import BIN_DIR, Cluster, Results, coppice, eventually, skip_suite
-from support import attached
+from support import attached, quiet
 from support.network import namespaces
 from support.releases import (CURRENT, FIXTURES, NO_READ_LEASES, PREVIOUS, ctl, history, identity, overview,
                               read_lease_list, stamps, try_ctl, wait_for_version)
@@ -28,6 +28,9 @@ def check_cluster(cluster, expected):
         assert identity(cluster, name) == expected["identity"], f"{name} is in another cluster"
         if stamped := expected.get("stamps"):
             assert stamps(cluster, name, stamped[0]["revision"]) == stamped, f"{name} has other stamps"
+    if swept_at := expected.get("swept_at"):
+        assert {quiet.outcome(cluster, name, "swept/", swept_at) for name in names} == {"compacted"}
+        assert {quiet.outcome(cluster, name, "swept/", swept_at + 1) for name in names} == {"served"}
     assert read_lease_list(cluster, "l1") == expected.get("read_leases", NO_READ_LEASES)
     assert attached.status(cluster, env=os.environ)["mode"] == expected.get("attach_mode", "none")
     for lease in expected["leases"]:
