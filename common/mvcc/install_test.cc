@@ -268,7 +268,7 @@ class Slow final : public KvEngine {
     flush_.Wait();
     return rows_.Flush();
   }
-  Status CompactRange(std::string_view /*begin*/, std::string_view /*end*/) override {
+  Status Defragment() override {
     return compaction_.Wait() ? OkStatus() : MakeStatus(StatusCode::kInternal, "stopped");
   }
   void StopCompacting() override { compaction_.Stop(); }

@@ -60,10 +60,10 @@ class KvEngine {
   virtual Status Flush() = 0;
   // The same, but returns DeadlineExceeded rather than wait for more than about a second.
   virtual Status TryFlush() { return Flush(); }
-  // Gives the space of erased rows of kRev in [begin, end) back to the system (etcd's Defragment);
-  // an empty end: to the last key. The engine also does so by itself in time. Slow; any thread.
-  virtual Status CompactRange(std::string_view begin, std::string_view end) = 0;
-  // Before the end: a CompactRange that is under way, or comes later, fails soon, and so does what
+  // Gives the space of erased rows of kRev back to the system. The engine also does so by itself in
+  // time. Slow; any thread.
+  virtual Status Defragment() = 0;
+  // Before the end: a Defragment that is under way, or comes later, fails soon, and so does what
   // waits for space on the disk. Any thread.
   virtual void StopCompacting() = 0;
   virtual std::uint64_t DiskBytes() const = 0;

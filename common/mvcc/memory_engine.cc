@@ -161,7 +161,7 @@ Status MemoryEngine::Flush() {
   return OkStatus();
 }
 
-Status MemoryEngine::CompactRange(std::string_view /*begin*/, std::string_view /*end*/) {
+Status MemoryEngine::Defragment() {
   return OkStatus();
 }
 

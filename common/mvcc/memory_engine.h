@@ -56,7 +56,7 @@ class MemoryEngine final : public KvEngine {
               const std::function<bool(std::string_view, std::string_view)>& visit) const override;
   std::unique_ptr<KvSnapshot> TakeSnapshot() const override;
   Status Flush() override;
-  Status CompactRange(std::string_view begin, std::string_view end) override;
+  Status Defragment() override;
   void StopCompacting() override {}
   std::uint64_t DiskBytes() const override;
   std::string FileFormat() const override { return "memory"; }

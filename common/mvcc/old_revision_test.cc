@@ -50,7 +50,7 @@ class CountingPlace final : public testing::Place {
     }
     std::unique_ptr<KvSnapshot> TakeSnapshot() const override { return rows_.TakeSnapshot(); }
     Status Flush() override { return rows_.Flush(); }
-    Status CompactRange(std::string_view, std::string_view) override { return OkStatus(); }
+    Status Defragment() override { return OkStatus(); }
     void StopCompacting() override {}
     std::uint64_t DiskBytes() const override { return 0; }
 

@@ -47,9 +47,7 @@ class Unreadable final : public KvEngine {
     return std::make_unique<Rows>(failure_);
   }
   Status Flush() override { return rows_.Flush(); }
-  Status CompactRange(std::string_view begin, std::string_view end) override {
-    return rows_.CompactRange(begin, end);
-  }
+  Status Defragment() override { return rows_.Defragment(); }
   void StopCompacting() override {}
   std::uint64_t DiskBytes() const override { return 0; }
 

@@ -191,8 +191,7 @@ RecordPtr RowSource::Get(RowId id) const {
 
 bool RowSource::GetMany(std::span<WantedRow> rows, Effort* effort, const Visit& visit) const {
   const auto earlier = [](const WantedRow& a, const WantedRow& b) { return a.id < b.id; };
-  if (!std::is_sorted(rows.begin(), rows.end(), earlier))
-    std::sort(rows.begin(), rows.end(), earlier);
+  if (!std::ranges::is_sorted(rows, earlier)) std::sort(rows.begin(), rows.end(), earlier);
   ManyRows many(rows, effort, visit);
   std::string buffer;
   while (!many.done()) {

@@ -35,7 +35,7 @@ Status Upkeep::Defragment() {
   Status status;
   while (done != state_.Newest()) {
     done = state_.Newest();
-    status = done->engine->CompactRange("", "");
+    status = done->engine->Defragment();
   }
   return status;
 }

@@ -24,7 +24,7 @@ class Upkeep {
   Status Flush();
   Index flushed() const;
   std::size_t unflushed_bytes() const;
-  // Gives the space of erased rows back to the system (KvEngine::CompactRange). Slow.
+  // Gives the space of erased rows back to the system (KvEngine::Defragment). Slow.
   Status Defragment();
   // A compaction's rows are not erased until its hash is computed, which reads every row, or
   // skipped.

@@ -39,9 +39,7 @@ class WriteBehindEngine final : public KvEngine, public MeasuredEngine {
   std::unique_ptr<KvSnapshot> TakeSnapshot() const override;
   Status Flush() override { return DrainAndFlush(&KvEngine::Flush); }
   Status TryFlush() override { return DrainAndFlush(&KvEngine::TryFlush); }
-  Status CompactRange(std::string_view begin, std::string_view end) override {
-    return base_->CompactRange(begin, end);
-  }
+  Status Defragment() override { return base_->Defragment(); }
   void StopCompacting() override { base_->StopCompacting(); }
   std::uint64_t DiskBytes() const override { return base_->DiskBytes() + bytes_; }
   void ReleaseMemory() override;

@@ -90,9 +90,7 @@ class SimEngine final : public mvcc::KvEngine {
   }
   std::unique_ptr<mvcc::KvSnapshot> TakeSnapshot() const override { return rows_->TakeSnapshot(); }
   Status Flush() override;
-  Status CompactRange(std::string_view begin, std::string_view end) override {
-    return rows_->CompactRange(begin, end);
-  }
+  Status Defragment() override { return rows_->Defragment(); }
   void StopCompacting() override {}
   // RocksDB's depends on more than what was written.
   std::uint64_t DiskBytes() const override { return failure_ != nullptr ? 0 : rows_->DiskBytes(); }

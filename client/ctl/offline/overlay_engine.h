@@ -39,7 +39,7 @@ class OverlayEngine final : public mvcc::KvEngine {
 
   bool Stalled() const override { return false; }
   Status Flush() override { return OkStatus(); }
-  Status CompactRange(std::string_view, std::string_view) override { return OkStatus(); }
+  Status Defragment() override { return OkStatus(); }
   void StopCompacting() override {}
   std::uint64_t DiskBytes() const override { return 0; }
 

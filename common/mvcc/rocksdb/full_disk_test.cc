@@ -112,7 +112,7 @@ TEST_F(FullDiskTest, DefragmentationWorksInParts) {
   EraseOneIn(2);
   ASSERT_TRUE(engine_->Flush().ok());
   LeaveFree(24);  // RocksDB may have merged eight of the tables
-  ASSERT_TRUE(engine_->CompactRange("", "").ok());
+  ASSERT_TRUE(engine_->Defragment().ok());
   EXPECT_LT(Used(), 28 * kMebibyte);
   Reopen();
   EXPECT_EQ(RowsOf(*engine_), live_);
@@ -123,10 +123,10 @@ TEST_F(FullDiskTest, DefragmentationFailsIfNoPartFitsAndWorksAfterMoreErasures) 
   LeaveFree(2);
   EraseOneIn(4);
   ASSERT_TRUE(engine_->Flush().ok());
-  EXPECT_EQ(engine_->CompactRange("", "").code(), StatusCode::kResourceExhausted);
+  EXPECT_EQ(engine_->Defragment().code(), StatusCode::kResourceExhausted);
   EraseOneIn(1);
   ASSERT_TRUE(engine_->Flush().ok());
-  EXPECT_TRUE(engine_->CompactRange("", "").ok());
+  EXPECT_TRUE(engine_->Defragment().ok());
   EXPECT_LT(Used(), kMebibyte);
 }
 
@@ -136,11 +136,11 @@ TEST_F(FullDiskTest, ACompactionThatRunsOutOfSpaceFreesWhatItTook) {
   ASSERT_TRUE(engine_->Flush().ok());
   const std::uint64_t before = Used();
   full_above_ = before + kMebibyte;
-  EXPECT_EQ(engine_->CompactRange("", "").code(), StatusCode::kResourceExhausted);
+  EXPECT_EQ(engine_->Defragment().code(), StatusCode::kResourceExhausted);
   EXPECT_LT(Used(), before + kMebibyte / 8);
   full_above_ = UINT64_MAX;
   AddTables(1);
-  EXPECT_TRUE(engine_->CompactRange("", "").ok());
+  EXPECT_TRUE(engine_->Defragment().ok());
   Reopen();
   EXPECT_EQ(RowsOf(*engine_), live_);
 }
@@ -166,7 +166,7 @@ TEST_F(FullDiskTest, ASnapshotKeepsItsRows) {
   const auto snapshot = engine_->TakeSnapshot();
   EraseOneIn(2);
   ASSERT_TRUE(engine_->Flush().ok());
-  EXPECT_TRUE(engine_->CompactRange("", "").ok());
+  EXPECT_TRUE(engine_->Defragment().ok());
   EXPECT_EQ(RowsOf(*snapshot), before);
 }
 
@@ -181,7 +181,7 @@ TEST_F(FullDiskTest, ASnapshotHoldsNoRowsThatItCannotSee) {
     EraseFrom(next_row_ - 64);
   }
   ASSERT_TRUE(engine_->Flush().ok());
-  EXPECT_TRUE(engine_->CompactRange("", "").ok());
+  EXPECT_TRUE(engine_->Defragment().ok());
   while (Used() > 5 * kMebibyte) std::this_thread::yield();
   EXPECT_EQ(RowsOf(*snapshot), before);
 }
@@ -242,7 +242,7 @@ TEST_F(FullDiskTest, RowsThatWereFlushedWithTheirErasuresAreFreedAfterTheSnapsho
   EXPECT_EQ(RowsOf(*snapshot).size(), 256U);
   LeaveFree(80);
   snapshot = nullptr;
-  EXPECT_TRUE(engine_->CompactRange("", "").ok());
+  EXPECT_TRUE(engine_->Defragment().ok());
   while (Used() > kMebibyte) std::this_thread::yield();
 }
 
@@ -253,7 +253,7 @@ TEST_F(FullDiskTest, ACrashUndoesAllUnflushedErasures) {
   ASSERT_TRUE(engine_->Flush().ok());
   const std::set<std::string> flushed = live_;
   EraseOneIn(2);
-  EXPECT_TRUE(engine_->CompactRange("", "").ok());
+  EXPECT_TRUE(engine_->Defragment().ok());
   Reopen();
   EXPECT_EQ(RowsOf(*engine_), flushed);
 }
@@ -267,14 +267,14 @@ TEST_F(FullDiskTest, WritesGoOnWhileCompactionsDoNotFit) {
     EraseOneIn(100);
     ASSERT_TRUE(engine_->Flush().ok());
     if (i % 45 == 44) {
-      const Status status = engine_->CompactRange("", "");
+      const Status status = engine_->Defragment();
       ASSERT_TRUE(status.ok()) << status;
     }
   }
   capacity_ = 1ULL << 40;
   Reopen();
   EXPECT_EQ(RowsOf(*engine_), live_);
-  ASSERT_TRUE(engine_->CompactRange("", "").ok());
+  ASSERT_TRUE(engine_->Defragment().ok());
   EXPECT_EQ(RowsOf(*engine_), live_);
 }
 

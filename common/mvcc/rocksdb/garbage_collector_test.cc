@@ -189,7 +189,7 @@ TEST_F(GarbageTest, OpeningRewritesNothingAndDefragmentationFreesTheRest) {
   Settle();
   EXPECT_LT(TakeWritten(), kStoreBytes / 50);
   EXPECT_GT(engine_->DiskBytes(), kStoreBytes);
-  ASSERT_TRUE(engine_->CompactRange("", "").ok());
+  ASSERT_TRUE(engine_->Defragment().ok());
   EXPECT_LT(engine_->DiskBytes(), kStoreBytes * 9 / 10);
 }
 
@@ -199,7 +199,7 @@ TEST_F(GarbageTest, DefragmentationWritesTheNewestRowsOnce) {
   EraseRandom(10);
   Settle();
   TakeWritten();
-  ASSERT_TRUE(engine_->CompactRange("", "").ok());
+  ASSERT_TRUE(engine_->Defragment().ok());
   const std::uint64_t written = TakeWritten();
   EXPECT_GT(written, kStoreBytes * 108 / 100);
   EXPECT_LT(written, kStoreBytes * 115 / 100);

@@ -30,7 +30,7 @@ class RocksDbCheckpointTest : public ::testing::Test {
   void RewriteTables() {
     Write();
     ASSERT_TRUE(engine_->Flush().ok());
-    ASSERT_TRUE(engine_->CompactRange("", "").ok());
+    ASSERT_TRUE(engine_->Defragment().ok());
   }
   std::uint64_t RowsInCopy(const Checkpoint& checkpoint) {
     std::filesystem::remove_all(copy_);

@@ -274,21 +274,18 @@ class RocksDbEngine final : public KvEngine, public MeasuredEngine {
     return OkStatus();
   }
 
-  Status CompactRange(std::string_view begin, std::string_view end) override {
+  Status Defragment() override {
     const std::lock_guard lock(merging_);
     if (keeper_ && !disk_.compactions->Spares(DiskBytes())) return CompactInParts(*keeper_);
     COPPICE_RETURN_IF_ERROR(FlushAndWait());
     rocksdb::Status status = stop_compacting_
                                  ? rocksdb::Status::Incomplete()
                                  : MergeAllTables(*db_, *Handle(Family::kRev), *disk_.compactions);
-    rocksdb::CompactRangeOptions compact;
-    compact.canceled = &stop_compacting_;
-    compact.bottommost_level_compaction = rocksdb::BottommostLevelCompaction::kForceOptimized;
-    const rocksdb::Slice low = ToSlice(begin);
-    const rocksdb::Slice high = ToSlice(end);
     if (TakenByAnother(status)) {
-      status =
-          db_->CompactRange(compact, Handle(Family::kRev), &low, end.empty() ? nullptr : &high);
+      rocksdb::CompactRangeOptions compact;
+      compact.canceled = &stop_compacting_;
+      compact.bottommost_level_compaction = rocksdb::BottommostLevelCompaction::kForceOptimized;
+      status = db_->CompactRange(compact, Handle(Family::kRev), nullptr, nullptr);
     }
     return keeper_ && LacksRoom(status) ? CompactInParts(*keeper_) : ToStatus(status);
   }

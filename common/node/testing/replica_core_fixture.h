@@ -154,9 +154,7 @@ class CountingEngine final : public mvcc::KvEngine {
   }
   std::unique_ptr<mvcc::KvSnapshot> TakeSnapshot() const override { return rows_.TakeSnapshot(); }
   Status Flush() override { return rows_.Flush(); }
-  Status CompactRange(std::string_view begin, std::string_view end) override {
-    return rows_.CompactRange(begin, end);
-  }
+  Status Defragment() override { return rows_.Defragment(); }
   void StopCompacting() override {}
   std::uint64_t DiskBytes() const override { return 0; }
 
