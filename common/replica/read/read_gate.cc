@@ -18,8 +18,8 @@ constexpr int kChildRoundsMax = kUnpacedIdleRounds + kUnpacedRounds;  // that wa
 constexpr std::size_t kAnsweredMax = 64;
 constexpr Micros kRetryMax = 1 * kSecond;
 constexpr Micros kFirstRoundInterval = 100 * kMillisecond;
-// The gap seldom stays at its maximum. At half of that, reads can still use all of kReadSlackMax.
-constexpr int kSlackGaps = 8;
+// Rounds overlap only now and then. The first step of the gap lets reads use all of kReadSlackMax.
+constexpr int kSlackGaps = 32;
 constexpr int kLostElectionTimeouts = 3;
 
 }  // namespace
