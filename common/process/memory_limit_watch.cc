@@ -14,13 +14,14 @@
 namespace coppice::process {
 namespace {
 
-constexpr Micros kMemoryLimitPoll = 250 * kMillisecond;
+constexpr Micros kMemoryLimitPoll = 500 * kMillisecond;
 
 struct ResizeCheck {
   void operator()() {
     const MemoryPlan current = plan.Current();
     if (std::exchange(limit, current.flags.limit) != current.flags.limit) resize(current);
-    loop->RunAt(loop->now() + kMemoryLimitPoll, *this);
+    const Time now = loop->now();
+    loop->RunAt(now - now % kMemoryLimitPoll + kMemoryLimitPoll, *this);  // as a resting io::Ticker
   }
 
   io::Loop* loop;
