@@ -152,6 +152,8 @@ def outlast_the_log(cluster, *flags):
     behind = ["v3", "l1"]
     cluster.stop(behind)
     truncate_logs(cluster, ["v1", "v2"])
+    for name in ("v1", "v2"):
+        space.defragment(cluster, name)  # with those writes in it, a snapshot can take longer than PATIENCE_S
     for name in behind:
         space.restart(cluster, name, SLOW, *flags)
     for name in behind:
