@@ -13,8 +13,8 @@ from .rows import ROWS, names_in
 UNITS = {"cpu_us": "CPU µs", "cpu_ms_s": "CPU ms/s", "per_s": "per s", "p50_ms": "p50, ms", "write_ms": "put p50, ms",
          "p99_ms": "p99, ms"}
 # What the README calls a row that etcd wins, if not by its label.
-TOPICS = {"watch-now": "opening a watch without a start revision", "handshake": "TLS handshakes",
-          "program-size": "program size", "compaction": "compaction",
+TOPICS = {**dict.fromkeys(("watch-keys", "watch-now"), "opening some watches"), "handshake": "TLS handshakes",
+          "program-size": "program size", "compaction": "compaction", "disk-writes": "bytes written to disk",
           **{name: "idle CPU" if name.endswith("idle") else "some everyday rates" for name in names_in("everyday")}}
 # The known reason for a row's loss.
 CAUSES = {**dict.fromkeys(("watch-now", "one-watch-now"),
@@ -30,7 +30,7 @@ CAUSES = {**dict.fromkeys(("watch-now", "one-watch-now"),
           "attach-load": "Coppice copies 1 GB from etcd meanwhile, on the same disk and cores.",
           "attach-cutover": "Writes pause once, and none fails. etcd's figure is without a cutover."}
 FEATURES = ("etcd also wins these [features](#every-feature), in time or in CPU. Each cell is Coppice's figure divided "
-            "by etcd's.")
+            "by etcd's.\nA proxy adds a hop and a process, while etcd's client always talks to the member itself.")
 
 
 def listed(words: Sequence[str]) -> str:

@@ -150,8 +150,8 @@ SECTIONS = (
             value="cpu_ms"))),
     Section("joining", 880, (
         Row("join", "A learner joins and restarts", joining.restored, joining.join, value="seconds"),
-        Row("disk-writes", "Scattered updates with compactions", joining.restored, joining.disk_writes,
-            value="written", rounds=ROUNDS_FEW))),
+        Row("disk-writes", "Bytes written per byte put, for scattered updates with compactions", joining.restored,
+            joining.disk_writes, value="written", rounds=ROUNDS_FEW))),
     Section("loops", 30, (
         Row("read-loops", "Read with 32 event loops in each proxy, against one loop", many_loops,
             SPREAD_READS.measure, SPREAD),)),
