@@ -6,6 +6,7 @@
 #include <set>
 #include <span>
 #include <string>
+#include <system_error>
 #include <vector>
 
 #include "client/ctl/catalog.h"
@@ -146,7 +147,14 @@ int Main(const std::vector<std::string>& words) {
     }
     return 0;
   }
-  const Outcome failed = RunCommandLine(words);
+  Outcome failed;
+  try {
+    failed = RunCommandLine(words);
+  } catch (const std::system_error& error) {  // fmt could not write, or a thread could not start
+    failed = Error(error.what());
+  }
+  std::fflush(stdout);
+  if (!failed && std::ferror(stdout) != 0) failed = Error("cannot write to standard output");
   return failed ? Report(*failed) : 0;
 }
 

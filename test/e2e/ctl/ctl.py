@@ -96,6 +96,15 @@ def names_the_missing_bound():
     assert done.returncode != 0 and "needs a maximum staleness" in done.stderr, done
 
 
+def fails_if_its_output_is_lost():
+    with harness.etcd() as etcd, open("/dev/full", "wb") as full:
+        for value in ("small", "x" * 100_000):
+            assert coppicectl.run(etcd["client"], "put", "a", value).returncode == 0
+            for output in ("simple", "json", "fields", "protobuf"):
+                done = coppicectl.run(etcd["client"], "get", "a", "-w", output, stdout=full)
+                assert done.returncode == 1 and done.stderr.startswith("Error: cannot write to"), done
+
+
 def shows_an_etcd_as_a_cluster():
     with harness.etcd("v1") as etcd:
         answer = commands.Runner(COPPICECTL, etcd["client"]).run([commands.Step("cluster")])[0]
@@ -149,6 +158,7 @@ def main():
     results.case("coppicectl names the missing bound of a bounded read", names_the_missing_bound)
     results.case("coppicectl hides the password of a URL", hides_the_password_of_a_url)
     results.case("coppicectl loads few libraries", loads_few_libraries)
+    results.case("coppicectl fails if its output is lost", fails_if_its_output_is_lost)
     results.case("coppicectl make-mirror", mirrors)
     results.case("coppicectl cluster", shows_an_etcd_as_a_cluster)
     return results.close()
