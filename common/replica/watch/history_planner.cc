@@ -16,6 +16,15 @@ constexpr std::uint8_t kScansInstead = 255;
 constexpr std::size_t kScannersPerRow = 4;
 constexpr auto kScanPosition = &HubWatcher::scan_position;
 
+// In rows of a scan, which are assumed to be as large as those found.
+std::uint64_t LookupCost(const mvcc::RangeHistory& found) {
+  constexpr std::size_t kBytesPerRow = 1024;  // cost as much to scan as a small row
+  std::size_t bytes = 0;
+  for (const mvcc::EventBatchPtr& batch : found.batches) bytes += batch->bytes;
+  const std::size_t row_weight = 1 + bytes / std::max<std::size_t>(found.rows, 1) / kBytesPerRow;
+  return found.rows * kLookupRowCost + found.keys / HistoryPlanner::kKeysPerRow / row_weight;
+}
+
 }  // namespace
 
 void HistoryPlanner::Add(HubWatcher& watcher) {
@@ -147,7 +156,7 @@ void HistoryPlanner::OnAnswer(const History& history) {
     const mvcc::RangeHistory& found = history.lookups[i];
     lookups_.at(i).next = found.next;
     lookups_[i].scan_instead = found.scan_instead;
-    lookup_cost += found.rows * kLookupRowCost + found.keys / kKeysPerRow;
+    lookup_cost += LookupCost(found);
     scan_cost += found.scan_rows;
   }
   // These lookups are a sample of the queue, and one scan would serve all of it.

@@ -265,6 +265,24 @@ TEST_F(WatchHistoryTest, AStepFromTheDiskIsAboutWhatAStreamTakes) {
   EXPECT_EQ(found.lookups[1].next, 5);
 }
 
+TEST_F(WatchHistoryTest, AWatchOfFewLargeValuesDoesNotScanThoseOfOthers) {
+  const std::string large(50'000, 'v');
+  for (int i = 0; i < 400; ++i) store_.Put(i % 20 == 0 ? "a" : "other", large);
+  for (int i = 0; i < 3000; ++i) store_.Put("a" + std::to_string(i), "v");
+  WatchHub hub({}, store_.View().revision, 0);
+  Sink sink;
+  ASSERT_TRUE(
+      hub.TryOpen(*hub.Prepare({.range = mvcc::testing::Between("a", "b"), .start = 2}, sink)));
+  std::size_t scanned_bytes = 0;
+  while (const std::optional<NeedHistory> need = hub.PollHistory()) {
+    const History history = ReadHistory(store_.store(), *need);
+    for (const mvcc::EventBatchPtr& batch : history.batches) scanned_bytes += batch->bytes;
+    hub.OnHistory(history);
+  }
+  EXPECT_EQ(sink.events.size(), 3020U);
+  EXPECT_LT(scanned_bytes, 20 * large.size());
+}
+
 // No value stays in memory: what a change replaced is read from the disk, for those that want it.
 class WatchWithoutValuesTest : public WatchHistoryTest {
  protected:
