@@ -52,6 +52,13 @@ class KvEngine {
   virtual Status Scan(
       Family family, std::string_view begin, std::string_view end,
       const std::function<bool(std::string_view, std::string_view)>& visit) const = 0;
+  // Scans kRev from `begin` for a caller that can fall back on Get. It may end early, rather than
+  // wait or step through erased rows, and reports no error.
+  virtual void ScanWhileCheap(
+      std::string_view begin,
+      const std::function<bool(std::string_view, std::string_view)>& visit) const {
+    (void)Scan(Family::kRev, begin, "", visit);
+  }
   // What is applied now. The engine must outlive it, and keeps the space of what is erased
   // meanwhile. Any thread.
   virtual std::unique_ptr<KvSnapshot> TakeSnapshot() const = 0;

@@ -4,12 +4,16 @@
 #include <gtest/gtest.h>
 
 #include <memory>
+#include <span>
 #include <string>
 #include <utility>
 #include <vector>
 
 #include "common/mvcc/rows.h"
 #include "common/mvcc/testing/harness.h"
+#include "common/mvcc/write_behind_engine.h"
+#include "rocksdb/perf_context.h"
+#include "rocksdb/perf_level.h"
 
 namespace coppice::mvcc {
 namespace {
@@ -139,6 +143,45 @@ TEST_F(OldRevision, ARowThatIsMissingOrAnotherFailsTheList) {
     ASSERT_TRUE(h_.store().engine()->Apply({&damage, 1}).ok());
     h_.Range(list, Error::kDamaged);
   }
+}
+
+TEST(OldRevisionOnRocksDb, AListDoesNotStepThroughCompactedRows) {
+  Harness h(std::make_unique<testing::RocksDbPlace>());
+  for (int i = 0; i < 5000; ++i) h.Put(fmt::format("t{}", i), "x");
+  for (int i = 0; i < 10; ++i) {
+    h.Put(fmt::format("k{}", i), "old");
+    if (i == 4) h.Delete(testing::Between("t", "u"));
+  }
+  const RangeOp list{.range = All(), .revision = h.View().revision};
+  const std::string whole = h.Range(list).kvs;
+  for (int i = 0; i < 10; ++i) h.Put(fmt::format("k{}", i), "new");
+  ASSERT_EQ(h.Compact(list.revision), Error::kNone);
+  h.CollectAll();
+  rocksdb::SetPerfLevel(rocksdb::PerfLevel::kEnableCount);
+  rocksdb::get_perf_context()->Reset();
+  EXPECT_EQ(h.Range(list).kvs, whole);
+  EXPECT_LT(rocksdb::get_perf_context()->internal_delete_skipped_count, 100U);
+}
+
+TEST(OldRevisionWithQueuedRows, OnlyARowThatIsQueuedDrainsTheQueue) {
+  const auto disk = std::make_shared<MemoryDisk>();
+  WriteBehindEngine engine(std::make_unique<MemoryEngine>(disk));
+  std::vector<WantedRow> wanted;
+  for (Revision revision = 1; revision <= 20; ++revision) {
+    wanted.push_back({.id = {revision, 0}});
+    std::vector batch{RowWrite(*Record::Make({"k", "v", 1, {revision, 0}, revision}))};
+    ASSERT_TRUE((revision < 20 ? engine.Apply(batch) : engine.Enqueue(batch)).ok());
+  }
+  const auto read = [&](std::size_t count) {
+    std::size_t visited = 0;
+    EXPECT_TRUE(RowSource(engine).GetMany(std::span(wanted).first(count), nullptr,
+                                          [&visited](auto, const auto&) { return ++visited > 0; }));
+    return visited;
+  };
+  std::string value;
+  EXPECT_EQ(read(19), 19U);
+  EXPECT_FALSE(MemoryEngine(disk).Get(KvEngine::Family::kRev, RowKey({20, 0}), value).ok());
+  EXPECT_EQ(read(20), 20U);
 }
 
 TEST_F(OldRevision, ACanceledListEndsItsScan) {

@@ -70,8 +70,8 @@ class ManyRows {
     for (std::size_t i = 1; i < kRunMin; ++i) distance += RowDistance(rows_[i - 1].id, rows_[i].id);
     if (distance > kRunDistanceMax) return;
     balance_ -= kSeekCost;
-    (void)engine.Scan(KvEngine::Family::kRev, RowKey(next()), "",
-                      [this](auto key, auto value) { return Pass(key, value); });
+    engine.ScanWhileCheap(RowKey(next()),
+                          [this](auto key, auto value) { return Pass(key, value); });
   }
 
  private:

@@ -36,6 +36,9 @@ class WriteBehindEngine final : public KvEngine, public MeasuredEngine {
   Status Get(Family family, std::string_view key, std::string& value) const override;
   Status Scan(Family family, std::string_view begin, std::string_view end,
               const Visitor& visit) const override;
+  void ScanWhileCheap(std::string_view begin, const Visitor& visit) const override {
+    base_->ScanWhileCheap(begin, visit);  // queued rows come after those of the engine
+  }
   std::unique_ptr<KvSnapshot> TakeSnapshot() const override;
   Status Flush() override { return DrainAndFlush(&KvEngine::Flush); }
   Status TryFlush() override { return DrainAndFlush(&KvEngine::TryFlush); }

@@ -29,11 +29,12 @@ bool CompactionSpace::Fits(std::uint64_t bytes, std::uint64_t size) const {
 
 rocksdb::Status CompactionSpace::CompactFiles(rocksdb::DB& db, rocksdb::ColumnFamilyHandle& family,
                                               const std::vector<std::string>& files, int level,
-                                              std::vector<std::string>* outputs) {
+                                              std::vector<std::string>* outputs,
+                                              const std::atomic<bool>* cancel) {
   rocksdb::CompactionOptions options;
   options.compression = rocksdb::kDisableCompressionOption;  // the family's
   if (level > 0) options.output_file_size_limit = kTableBytesMax;
-  BeginJob(/*admitted=*/true);
+  BeginJob(/*admitted=*/true, cancel);
   rocksdb::Status status = db.CompactFiles(options, &family, files, level, -1, outputs);
   EndJob();
   return status;
@@ -69,6 +70,15 @@ rocksdb::IOStatus CompactionSpace::Abandon() {
   return status;
 }
 
+rocksdb::IOStatus CompactionSpace::CheckCanceled() const {
+  const std::lock_guard lock(mutex_);
+  const auto job = jobs_.find(std::this_thread::get_id());
+  if (job == jobs_.end() || job->second.cancel == nullptr || !*job->second.cancel) return {};
+  rocksdb::IOStatus status = rocksdb::IOStatus::Aborted("the store is closing");
+  status.SetRetryable(true);  // or RocksDB would refuse the last flush
+  return status;
+}
+
 // One that only moves or drops files creates none, so a refusal does not affect it.
 void CompactionSpace::OnCompactionBegin(rocksdb::DB* /*db*/,
                                         const rocksdb::CompactionJobInfo& info) {
@@ -100,9 +110,9 @@ void CompactionSpace::OnFlushCompleted(rocksdb::DB* /*db*/, const rocksdb::Flush
   if (info.cf_name == "rev" && info.table_properties.num_deletions > 0) erased_ = true;
 }
 
-void CompactionSpace::BeginJob(bool admitted) {
+void CompactionSpace::BeginJob(bool admitted, const std::atomic<bool>* cancel) {
   const std::lock_guard lock(mutex_);
-  jobs_[std::this_thread::get_id()] = {admitted, {}};
+  jobs_[std::this_thread::get_id()] = {admitted, {}, cancel};
 }
 
 void CompactionSpace::EndJob() {

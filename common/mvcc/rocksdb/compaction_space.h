@@ -36,9 +36,11 @@ class CompactionSpace final : public rocksdb::EventListener {
   // Whether an SST file may grow by `bytes` to `size`.
   bool Fits(std::uint64_t bytes, std::uint64_t size) const;
   // DB::CompactFiles, for which RocksDB calls no listener. The caller has checked the space.
+  // Once `cancel` is set, its next write fails, and it returns Aborted.
   rocksdb::Status CompactFiles(rocksdb::DB& db, rocksdb::ColumnFamilyHandle& family,
                                const std::vector<std::string>& files, int level,
-                               std::vector<std::string>* outputs = nullptr);
+                               std::vector<std::string>* outputs = nullptr,
+                               const std::atomic<bool>* cancel = nullptr);
   // Whether a compaction is running. It may stay true once the database is closing.
   bool Compacting() const;
   // Whether, since the last call, a compaction lacked space; and whether erasures were flushed.
@@ -52,6 +54,8 @@ class CompactionSpace final : public rocksdb::EventListener {
   Output AddOutput(const std::string& path);
   // Removes the files of the calling thread's compaction, and returns the error that it must get.
   rocksdb::IOStatus Abandon();
+  // Returns an error if the calling thread's compaction is canceled.
+  rocksdb::IOStatus CheckCanceled() const;
 
   void OnCompactionBegin(rocksdb::DB* db, const rocksdb::CompactionJobInfo& info) override;
   void OnCompactionCompleted(rocksdb::DB* db, const rocksdb::CompactionJobInfo& info) override;
@@ -62,8 +66,9 @@ class CompactionSpace final : public rocksdb::EventListener {
   struct Job {
     bool admitted = false;
     std::vector<std::string> outputs;
+    const std::atomic<bool>* cancel = nullptr;
   };
-  void BeginJob(bool admitted);
+  void BeginJob(bool admitted, const std::atomic<bool>* cancel = nullptr);
   void EndJob();
 
   const FreeSpace free_;

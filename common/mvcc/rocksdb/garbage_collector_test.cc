@@ -32,6 +32,7 @@ class GarbageTest : public ::testing::Test {
     options.compression = Compression::kNone;
     options.write_buffer_bytes = 4U << 20;
     options.bulk_load = bulk_load;
+    options.free_space = free_space_;
     engine_ = OpenRocksDb(place_.NewPath(), options).value();
   }
   std::string NewKey() { return live_.emplace_back(std::to_string(next_row_++)); }
@@ -100,6 +101,7 @@ class GarbageTest : public ::testing::Test {
   }
 
   testing::RocksDbPlace place_;
+  FreeSpace free_space_;
   std::unique_ptr<KvEngine> engine_;
   std::vector<std::string> live_;
   int next_row_ = 1'000'000;
@@ -203,6 +205,25 @@ TEST_F(GarbageTest, DefragmentationWritesTheNewestRowsOnce) {
   const std::uint64_t written = TakeWritten();
   EXPECT_GT(written, kStoreBytes * 108 / 100);
   EXPECT_LT(written, kStoreBytes * 115 / 100);
+}
+
+TEST_F(GarbageTest, AStopEndsADefragmentationThatIsUnderWay) {
+  static thread_local int checks_until_stop = 0;
+  // Each write to a large file checks the free space.
+  free_space_ = [this] {
+    if (--checks_until_stop == 0) engine_->StopCompacting();
+    return std::uint64_t{1} << 40;
+  };
+  Reopen();
+  Fill();
+  TakeWritten();
+  checks_until_stop = 2;
+  EXPECT_FALSE(engine_->Defragment().ok());
+  EXPECT_LT(TakeWritten(), kStoreBytes / 2);
+  Put(10);
+  ASSERT_TRUE(engine_->Flush().ok());
+  Reopen();
+  EXPECT_EQ(KeysOf(*engine_), live_);
 }
 
 TEST_F(GarbageTest, LoadedRowsAreWrittenOnceAndCollectedLikeOthers) {

@@ -197,10 +197,15 @@ class RocksDbEngine final : public KvEngine, public MeasuredEngine {
     std::uint64_t erased = 0;
     for (const Write& write : batch) {
       if (write.erase && write.family == Family::kRev) ++erased;
-      const rocksdb::Status status = AddToBatch(write);
+      if (IsForLoader(write)) continue;
+      const rocksdb::Status status = write.erase
+                                         ? batch_.Delete(Handle(write.family), write.key)
+                                         : batch_.Put(Handle(write.family), write.key, write.value);
       if (!status.ok()) return ToStatus(status);
     }
-    return WriteToMemtables(erased);
+    const Status written = WriteToMemtables(erased);
+    // Last, because a batch that the memtables refuse is repeated.
+    return written.ok() && loader_ ? Load(batch) : written;
   }
 
   Status ApplyLarge(const LargeBatch& batch, bool& flushed) override {
@@ -255,6 +260,13 @@ class RocksDbEngine final : public KvEngine, public MeasuredEngine {
     return ScanRows(*db_, *Handle(family), read, begin, end, visit);
   }
 
+  void ScanWhileCheap(std::string_view begin, const VisitRow& visit) const override {
+    NoteRead(Family::kRev);
+    rocksdb::ReadOptions read = read_;
+    read.max_skippable_internal_keys = 8;  // between two rows; about the cost of a Get
+    (void)ScanRows(*db_, *Handle(Family::kRev), read, begin, "", visit);
+  }
+
   std::unique_ptr<KvSnapshot> TakeSnapshot() const override {
     return std::make_unique<RocksDbSnapshot>(*db_, families_, snapshots_);
   }
@@ -278,9 +290,8 @@ class RocksDbEngine final : public KvEngine, public MeasuredEngine {
     const std::lock_guard lock(merging_);
     if (keeper_ && !disk_.compactions->Spares(DiskBytes())) return CompactInParts(*keeper_);
     COPPICE_RETURN_IF_ERROR(FlushAndWait());
-    rocksdb::Status status = stop_compacting_
-                                 ? rocksdb::Status::Incomplete()
-                                 : MergeAllTables(*db_, *Handle(Family::kRev), *disk_.compactions);
+    rocksdb::Status status =
+        MergeAllTables(*db_, *Handle(Family::kRev), *disk_.compactions, stop_compacting_);
     if (TakenByAnother(status)) {
       rocksdb::CompactRangeOptions compact;
       compact.canceled = &stop_compacting_;
@@ -354,10 +365,16 @@ class RocksDbEngine final : public KvEngine, public MeasuredEngine {
     }
   }
 
-  rocksdb::Status AddToBatch(const Write& write) {
-    if (write.erase) return batch_.Delete(Handle(write.family), write.key);
-    if (loader_ && write.family == Family::kRev) return loader_->Add(write.key, write.value);
-    return batch_.Put(Handle(write.family), write.key, write.value);
+  bool IsForLoader(const Write& write) const {
+    return loader_ && write.family == Family::kRev && !write.erase;
+  }
+
+  Status Load(std::span<const Write> batch) {
+    for (const Write& write : batch) {
+      if (!IsForLoader(write)) continue;
+      COPPICE_RETURN_IF_ERROR(ToStatus(loader_->Add(write.key, write.value)));
+    }
+    return OkStatus();
   }
 
   Status FlushAndWait() {

@@ -88,11 +88,12 @@ TEST(RocksDbEngine, OpensWithAnotherCompressionThanItWasWrittenWith) {
 // A database whose flushes, or compactions, can be held back: the threads for them are kept busy.
 class StallTest : public ::testing::Test {
  protected:
-  StallTest() {
+  explicit StallTest(bool bulk_load = false) {
     EXPECT_NE(mkdtemp(path_.data()), nullptr);
     RocksDbOptions options;
     options.compression = Compression::kNone;
     options.write_buffer_bytes = 128U << 10;
+    options.bulk_load = bulk_load;
     engine_ = OpenRocksDb(path_ + "/store", options).value();
     gate_.lock();
   }
@@ -187,6 +188,31 @@ TEST_F(StallTest, AWriteThatHasToWaitForFlushesSaysSoAtOnceAndHasNoEffect) {
   Release();
   while (engine_->Stalled()) std::this_thread::yield();
   EXPECT_TRUE(Put(16U << 10).ok());
+}
+
+class BulkLoadStallTest : public StallTest {
+ protected:
+  BulkLoadStallTest() : StallTest(/*bulk_load=*/true) {}
+};
+
+TEST_F(BulkLoadStallTest, ARefusedBatchCanBeRepeated) {
+  const auto batch = [](int i) {
+    return std::vector<KvEngine::Write>{
+        {KvEngine::Family::kRev, std::to_string(i), "v"},
+        {KvEngine::Family::kRev, std::to_string(i) + "a", "v"},
+        {KvEngine::Family::kMeta, std::to_string(i), std::string(64U << 10, 'v')}};
+  };
+  Hold(rocksdb::Env::Priority::HIGH);
+  int next = 10'000;
+  Status status;
+  while ((status = engine_->Apply(batch(next))).ok()) ASSERT_LT(++next, 20'000);
+  ASSERT_EQ(status.code(), StatusCode::kUnavailable) << status;
+  Release();
+  while (engine_->Stalled()) std::this_thread::yield();
+  EXPECT_EQ(engine_->Apply(batch(next)), OkStatus());
+  EXPECT_EQ(engine_->Flush(), OkStatus());
+  std::string value;
+  EXPECT_EQ(engine_->Get(KvEngine::Family::kRev, std::to_string(next), value), OkStatus());
 }
 
 // RocksDB would slow down what comes with twenty files of one level. What is refused meanwhile it

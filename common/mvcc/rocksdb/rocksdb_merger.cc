@@ -145,17 +145,19 @@ bool ShortenLevel0(rocksdb::DB& db, rocksdb::ColumnFamilyHandle& family, Compact
 }
 
 rocksdb::Status MergeAllTables(rocksdb::DB& db, rocksdb::ColumnFamilyHandle& family,
-                               CompactionSpace& space) {
+                               CompactionSpace& space, const std::atomic<bool>& stop) {
   rocksdb::ColumnFamilyMetaData metadata;
   db.GetColumnFamilyMetaData(&family, &metadata);
-  if (metadata.size + metadata.blob_file_size > kBytesPerCall) return rocksdb::Status::Incomplete();
+  if (stop || metadata.size + metadata.blob_file_size > kBytesPerCall) {
+    return rocksdb::Status::Incomplete();
+  }
   Merge merge;
   for (const rocksdb::LevelMetaData& level : metadata.levels) {
     for (const auto& table : level.files) merge.files.push_back(table.name);
     if (!level.files.empty()) merge.output_level = std::max(level.level, 1);
   }
   if (merge.files.empty()) return rocksdb::Status::OK();
-  return space.CompactFiles(db, family, merge.files, merge.output_level);
+  return space.CompactFiles(db, family, merge.files, merge.output_level, nullptr, &stop);
 }
 
 rocksdb::Status MergeSmallTables(rocksdb::DB& db, rocksdb::ColumnFamilyHandle& family,

@@ -50,6 +50,8 @@ struct FileSpace {
   bool of_compaction = false;
 
   IOStatus Run(const std::function<IOStatus()>& attempt) const {
+    IOStatus canceled = of_compaction ? compactions.CheckCanceled() : IOStatus::OK();
+    if (!canceled.ok()) return canceled;
     return wait.Retry([&] {
       const IOStatus status = QuotaAsNoSpace(attempt(), path);
       return of_compaction && status.IsNoSpace() ? compactions.Abandon() : status;
