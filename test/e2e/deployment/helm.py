@@ -248,7 +248,11 @@ def proxies_serve_reads_and_backups_without_a_quorum(operator):
     time.sleep(8)  # The proxies' probes would have failed three times by now.
     assert len(operator.kubelet.endpoints("coppice")) == 2
     assert "world" in operator.ctl(f"--endpoints=https://coppice.{DOMAIN}:2379 get hello --consistency=serializable")
-    operator.follow("manual-backup")
+    operator.run("kubectl create job stale-backup --from=cronjob/coppice-backup")
+    log = eventually(lambda: next((text for path in operator.folder.glob("stale-backup-*.log")
+                                   if "does not count as a backup" in (text := path.read_text())), None), PATIENCE_S)
+    assert "Snapshot saved" in log, log
+    operator.run("kubectl delete job stale-backup")
     # Without any backend, a proxy leaves the Service.
     operator.run("kubectl scale statefulset coppice-voter coppice-learner --replicas=0")
     eventually(lambda: not operator.kubelet.endpoints("coppice"), PATIENCE_S)
