@@ -1,6 +1,7 @@
 #include <fmt/format.h>
 
 #include <algorithm>
+#include <cerrno>
 #include <cstdio>
 #include <cstdlib>
 #include <set>
@@ -139,6 +140,15 @@ Outcome RunCommandLine(const std::vector<std::string>& line) {
   return command.Run(context, arguments);
 }
 
+// Fails if any output was lost. stdio does not keep the cause of an earlier failure.
+Outcome FlushOutput() {
+  if (std::fflush(stdout) != 0) {
+    return Error("cannot write to standard output: " + std::generic_category().message(errno));
+  }
+  if (std::ferror(stdout) == 0) return {};
+  return Error("cannot write to standard output: check the disk or pipe that it goes to");
+}
+
 int Main(const std::vector<std::string>& words) {
   if (words.size() >= 2 && words[0] == "__complete" && words.back().starts_with(':')) {
     const auto before = std::span(words).subspan(1, words.size() - 2);
@@ -153,8 +163,7 @@ int Main(const std::vector<std::string>& words) {
   } catch (const std::system_error& error) {  // fmt could not write, or a thread could not start
     failed = Error(error.what());
   }
-  std::fflush(stdout);
-  if (!failed && std::ferror(stdout) != 0) failed = Error("cannot write to standard output");
+  if (!failed) failed = FlushOutput();
   return failed ? Report(*failed) : 0;
 }
 

@@ -103,6 +103,7 @@ def fails_if_its_output_is_lost():
             for output in ("simple", "json", "fields", "protobuf"):
                 done = coppicectl.run(etcd["client"], "get", "a", "-w", output, stdout=full)
                 assert done.returncode == 1 and done.stderr.startswith("Error: cannot write to"), done
+                assert "No space left" in done.stderr or "check the disk" in done.stderr, done
 
 
 def shows_an_etcd_as_a_cluster():
