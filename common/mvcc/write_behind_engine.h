@@ -16,8 +16,9 @@
 namespace coppice::mvcc {
 
 // WriteBehindEngine puts a bounded queue before another engine, so that a second thread can do the
-// inserts (ADR 0058). Every call behaves as if the queued batches had been applied. No call depends
-// on that thread: one that needs the queue empty drains it itself. Thread: as KvEngine says.
+// inserts (ADR 0058). Every call behaves as if the queued batches had been applied, except that
+// ScanWhileCheap ends before them. No call depends on that thread: one that needs the queue empty
+// drains it itself. Thread: as KvEngine says.
 class WriteBehindEngine final : public KvEngine, public MeasuredEngine {
  public:
   static constexpr std::size_t kBatchesMax = 8;

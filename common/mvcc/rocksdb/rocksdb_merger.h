@@ -25,8 +25,8 @@ bool ShortenLevel0(rocksdb::DB& db, rocksdb::ColumnFamilyHandle& family, Compact
 bool TakenByAnother(const rocksdb::Status& status);
 
 // Rewrites all SST files in one compaction, where DB::CompactRange would rewrite the newest rows
-// once for each level. Other compactions wait for it, so it leaves a family of over 256 MiB alone.
-// Then, and soon after `stop`, it returns a status for which TakenByAnother is true. The caller has
+// once for each level. Other compactions wait for it, so it skips a family of over 256 MiB. If it
+// skips the family, or `stop` cancels it, TakenByAnother is true of the result. The caller has
 // checked the space.
 rocksdb::Status MergeAllTables(rocksdb::DB& db, rocksdb::ColumnFamilyHandle& family,
                                CompactionSpace& space, const std::atomic<bool>& stop);
