@@ -152,10 +152,14 @@ class Rounds:
             time.sleep(self.rng.uniform(0, 3))
         self.prove("leader change", f"from {old} to {new}")
 
-    def restart_leader(self) -> None:
+    def depose_survivor(self) -> str:
+        """Returns the leader, once that is a voter which may be restarted."""
         while (name := self.leader()) in SURVIVORS:
             self.pause_leader()
-        self.restart(name, crash_odds=1)
+        return name
+
+    def restart_leader(self) -> None:
+        self.restart(self.depose_survivor(), crash_odds=1)
 
     def disconnect(self, name: str) -> None:
         with self.fault("pause", f"{name}, until it is disconnected"), self.paused(name):
@@ -229,11 +233,20 @@ class Rounds:
     def flood(self, nodes: list[str], mib: int) -> None:
         self.client.do("flood", nodes=nodes, count=(mib << 20) // LARGE_BYTES, bytes=LARGE_BYTES)
 
+    def follower_for_snapshot(self) -> str:
+        """A process's first two snapshots enlarge its heap for good, so the surviving voter gets them while it warms
+        up. After that it gets one in every fourth round, so that the thirds of an hour are alike.
+        """
+        if self.done < 2 or self.done % 4 == 2:
+            self.depose_survivor()
+            return next(name for name in VOTERS if name in SURVIVORS)
+        leader = self.leader()
+        return self.rng.choice([name for name in VOTERS if name not in (leader, *SURVIVORS)])
+
     def outrun_log(self) -> None:
         """Pauses a follower and a learner until the log no longer has the entries that they need."""
         installed = "coppice_snapshots_installed_total"
-        leader = self.leader()
-        behind = [self.rng.choice([name for name in VOTERS if name != leader]), self.rng.choice([RELAY, LEARNER])]
+        behind = [self.follower_for_snapshot(), self.rng.choice([RELAY, LEARNER])]
         voters = [name for name in VOTERS if name not in behind]
         before = {name: self.cluster.metric(name, installed) for name in behind}
         with self.fault("snapshot", " and ".join(behind)), self.paused(*behind):
