@@ -18,8 +18,17 @@ GENERATED = ("README.md", "docs/benchmarks.md", "results/benchmarks/run.json", "
 
 
 def run(script, *arguments, status=0, **variables):
-    done = subprocess.run([LOADGEN / script, *arguments], capture_output=True, text=True, timeout=900, check=False,
-                          env={**os.environ, "COPPICE_BIN_DIR": harness.BIN_DIR, **variables})
+    """Unlike subprocess.run, it never kills the script, which has servers to stop."""
+    process = subprocess.Popen([LOADGEN / script, *arguments], stdout=subprocess.PIPE, stderr=subprocess.PIPE,
+                               text=True, env={**os.environ, "COPPICE_BIN_DIR": harness.BIN_DIR, **variables})
+    try:
+        output = process.communicate(timeout=900)
+    except subprocess.TimeoutExpired:
+        process.terminate()
+        raise
+    finally:
+        process.wait()  # a signal that stops this suite reaches the script too
+    done = subprocess.CompletedProcess(process.args, process.returncode, *output)
     assert done.returncode == status and "Traceback" not in done.stderr, f"{done.returncode}: {done.stderr[-3000:]}"
     return done
 
