@@ -234,8 +234,8 @@ class Rounds:
         self.client.do("flood", nodes=nodes, count=(mib << 20) // LARGE_BYTES, bytes=LARGE_BYTES)
 
     def follower_for_snapshot(self) -> str:
-        """A process's first two snapshots enlarge its heap for good, so the surviving voter gets them while it warms
-        up. After that it gets one in every fourth round, so that the thirds of an hour are alike.
+        """A process's first snapshots fragment its heap, so the surviving voter gets three while it warms up.
+        After that it gets one in every fourth round, so that the later thirds of an hour are alike.
         """
         if self.done < 2 or self.done % 4 == 2:
             self.depose_survivor()
