@@ -69,8 +69,6 @@ def parse() -> tuple[argparse.Namespace, Plan]:
                              ("cap", float, "a CPU quota for each node of scale-out, which adds etcd and needs root")):
         add(f"--{flag}", type=kind, help=f"{text}; default {getattr(Plan, flag.replace('-', '_'))}")
     args = parser.parse_args()
-    if SCALE_OUT in (args.update or ()):
-        parser.error("--update cannot measure the section scale-out")
     args.redo = args.redo or args.update
     given = {field.name: value for field in dataclasses.fields(Plan)
              if (value := getattr(args, field.name, None)) is not None}

@@ -117,7 +117,8 @@ class Runner:
                      "--seconds=0.3", "--warmup=0.1", "--settle=0", "--p99-ms=500"]
         elif not plan.cap:
             argv += [f"--rounds={max(ROUNDS_FEW, options.parse(argv)[0].rounds)}"]
-        resumes = saved and saved["failures"] and saved["command"].endswith(" ".join(argv))
+        resumes = (saved and saved["failures"] and saved["commit"] == results.commit()
+                   and saved["command"].endswith(" ".join(argv)))
         if resumes and saved and not results.alike(saved["machine"], results.provenance()["machine"]):
             progress("scale-out starts again: its rates cannot be combined with those of another kind of machine")
             resumes = False

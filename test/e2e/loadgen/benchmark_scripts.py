@@ -102,6 +102,18 @@ def the_scale_out_section_stops_between_samples(out):
     assert first and all(sample in kept for sample in first) and len(first) < len(after["scale-out"]["samples"])
 
 
+def an_updated_scale_out_section_keeps_no_sample_of_another_commit(out):
+    run("benchmarks.py", "--quick", "--only", "scale-out", "--minutes=1e-6", "--out", out, status=1)
+    before = saved(out)
+    commit, before["commit"], before["scale-out"]["commit"] = before["commit"], "0000000", "0000000"
+    (out / "results/benchmarks/run.json").write_text(json.dumps(before))
+    run("benchmarks.py", "--update", "scale-out", "--out", out)
+    after = saved(out)
+    assert (after["commit"], after["scale-out"]["commit"], after["pending"]) == ("0000000", commit, [])
+    assert not any(sample in after["scale-out"]["samples"] for sample in before["scale-out"]["samples"])
+    assert f"Commit `{commit}`" in (out / "docs/benchmarks.md").read_text().partition("## How it scales")[2]
+
+
 def features_are_compared_with_another_build_and_count_the_command(out):
     run("benchmarks.py", "--quick", "--only", "one-get,one-ctl-version", "--against", harness.BIN_DIR, "--out", out)
     rows = saved(out)["rows"]
@@ -207,6 +219,7 @@ def main():
     for case in (a_quick_run_fills_every_table, a_row_is_redone_only_into_a_run_of_the_same_commit,
                  a_stopped_run_resumes_with_the_rows_that_it_lacks, updated_rows_name_their_own_commit,
                  the_scale_out_section_stops_between_samples,
+                 an_updated_scale_out_section_keeps_no_sample_of_another_commit,
                  features_are_compared_with_another_build_and_count_the_command,
                  a_command_that_prints_a_wrong_result_fails_its_row,
                  the_manual_is_what_the_saved_run_gives, the_fleet_is_measured_without_touching_other_sections,
