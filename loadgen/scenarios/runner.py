@@ -117,10 +117,11 @@ class Runner:
                      "--seconds=0.3", "--warmup=0.1", "--settle=0", "--p99-ms=500"]
         elif not plan.cap:
             argv += [f"--rounds={max(ROUNDS_FEW, options.parse(argv)[0].rounds)}"]
-        resumes = (saved and saved["failures"] and saved["commit"] == results.commit()
-                   and saved["command"].endswith(" ".join(argv)))
-        if resumes and saved and not results.alike(saved["machine"], results.provenance()["machine"]):
-            progress("scale-out starts again: its rates cannot be combined with those of another kind of machine")
+        resumes = saved and saved["failures"] and saved["command"].endswith(" ".join(argv))
+        now = results.provenance()
+        if resumes and saved and not (saved["commit"] == now["commit"]
+                                      and results.alike(saved["machine"], now["machine"])):
+            progress("scale-out starts again: its saved samples are from another commit or another kind of machine")
             resumes = False
         try:
             report = benchmark.measure(argv, saved if resumes else None, save)

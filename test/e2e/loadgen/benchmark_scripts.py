@@ -107,7 +107,7 @@ def an_updated_scale_out_section_keeps_no_sample_of_another_commit(out):
     before = saved(out)
     commit, before["commit"], before["scale-out"]["commit"] = before["commit"], "0000000", "0000000"
     (out / "results/benchmarks/run.json").write_text(json.dumps(before))
-    run("benchmarks.py", "--update", "scale-out", "--out", out)
+    assert "scale-out starts again" in run("benchmarks.py", "--update", "scale-out", "--out", out).stderr
     after = saved(out)
     assert (after["commit"], after["scale-out"]["commit"], after["pending"]) == ("0000000", commit, [])
     assert not any(sample in after["scale-out"]["samples"] for sample in before["scale-out"]["samples"])
