@@ -43,6 +43,9 @@ Condition DecideCondition(const Evidence& in) {
   out.low_on_disk = in.low_on_disk;
   out.stopping = in.stopping;
   std::tie(out.state, out.fault) = DecideState(in, out);
+  // A node also trails while it replays after its start, or waits for entries or a snapshot.
+  out.applies_slowly =
+      out.slow() || (in.trouble == Trouble::kSlow && in.has_backlog && !in.apply_blocked);
   return out;
 }
 

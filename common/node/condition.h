@@ -60,6 +60,7 @@ struct Condition {
   Trouble trouble = Trouble::kNone;
   const char* fault = kNoLeader;  // why a linearizable read would not be answered
   Data data = Data::kRulesInDoubt;
+  bool applies_slowly = false;  // it is slow, even if that is not its state
   bool confirmed = true;        // it has heard from a leader lately
   bool has_leader = false;      // it also knows which, and is not stalled
   bool relays_to_etcd = false;  // writes may reach an attached etcd without a ReadIndex round
@@ -90,6 +91,7 @@ struct Evidence {
   bool below_served_mark = false;
   Trouble trouble = Trouble::kNone;  // DecideLag's verdict
   bool apply_blocked = false;        // the store takes no entries, or the node needs a snapshot
+  bool has_backlog = false;          // it has been ready, and holds committed entries to apply
   bool attached = false;
   bool recent_round = false;  // within the time that a slow etcd may delay one
   // As in Condition:

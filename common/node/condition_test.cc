@@ -133,6 +133,21 @@ TEST(Condition, AllViewsAgreeOnAnyEvidence) {
   });
 }
 
+TEST(Condition, TheStatusOfASlowNodeGivesTheReasonWhileItWorksOnABacklog) {
+  const auto says_slow = [](const std::function<void(Evidence&)>& change) {
+    Evidence in = HealthyEvidence();
+    in.trouble = Trouble::kSlow;
+    in.has_backlog = true;
+    change(in);
+    return testing::Value(StatusErrorsOf(FactsFrom(in)), testing::Contains(Describe(in.trouble)));
+  };
+  EXPECT_TRUE(says_slow([](Evidence& in) { in.has_backlog = false; }));
+  EXPECT_TRUE(says_slow([](Evidence& in) { in.contact.current = false; }));
+  EXPECT_TRUE(says_slow([](Evidence& in) { in.contact = {}; }));
+  EXPECT_FALSE(says_slow([](Evidence& in) { in.apply_blocked = true; }));
+  EXPECT_FALSE(says_slow([](Evidence& in) { in.contact.current = in.has_backlog = false; }));
+}
+
 TEST(Condition, AnAttachedNodeToleratesASlowEtcd) {
   Evidence in = HealthyEvidence();
   in.contact.has_leader = false;

@@ -88,7 +88,9 @@ std::vector<std::string> StatusErrorsOf(const Facts& facts) {
   if (facts.leader == NodeId()) errors.emplace_back("etcdserver: no leader");
   if (!condition.has_data()) errors.emplace_back(MessageOf(WhyNoState(facts)));
   for (const auto& [member, type] : facts.alarms) errors.push_back(AlarmText(member, type));
-  if (condition.stalled() || condition.slow()) errors.emplace_back(condition.fault);
+  if (condition.stalled() || condition.applies_slowly) {
+    errors.emplace_back(Describe(condition.trouble));
+  }
   if (condition.commit_stalled) errors.emplace_back(api::kCommitStalled);
   if (condition.low_on_disk) errors.emplace_back("this voter is low on disk space");
   return errors;

@@ -157,6 +157,7 @@ Evidence StatusPublisher::Collect(Time now, const Log& log, const Log::Standing&
           .below_served_mark = recovery_.pending(),
           .trouble = verdict_.trouble,
           .apply_blocked = applier.stuck() || needs_snapshot_,
+          .has_backlog = said_ready_ && !applier.caught_up(),
           .attached = standing.attached || mvcc::IsAttached(from_.machine.attachment()),
           .recent_round = now < from_.gate.last_confirmed() + kSlowEtcdMax,
           .loading = mvcc::ModeOf(from_.machine.attachment()) == mvcc::AttachMode::kLoading,
@@ -215,9 +216,9 @@ void StatusPublisher::LogChange(const Condition& before, const Facts& next) {
   } else if (before.stalled() && !after.stalled()) {
     COPPICE_LOG(kInfo, "this node is making progress again");
   }
-  if (after.slow() && !before.slow()) {
-    COPPICE_LOG(kWarn, "not ready: {}", after.fault);
-  } else if (before.slow() && after.ready()) {
+  if (after.applies_slowly && !std::exchange(said_slow_, true)) {
+    COPPICE_LOG(kWarn, "not ready: {}", Describe(after.trouble));
+  } else if (after.ready() && std::exchange(said_slow_, false)) {
     COPPICE_LOG(kInfo, "this node keeps up again");
   }
   if (!after.ready() || std::exchange(said_ready_, true)) return;

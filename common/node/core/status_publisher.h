@@ -98,6 +98,7 @@ class StatusPublisher {
   CrashRecovery recovery_{from_.applier.applied(), from_.applier.served_before()};
   bool state_changed_ = true;  // since the last status
   bool had_round_ = false;     // a ReadIndex round has completed since the start
+  bool said_slow_ = false;     // since it was last ready
   bool said_ready_ = false;
   bool caught_up_once_ = options_.from_snapshot;
   std::string refusal_;  // why the registry refuses this node, if it does

@@ -101,27 +101,51 @@ def await_unready_and_live(cluster, name):
     assert cluster.scrape(name).sum("coppice_ready") == 0
 
 
-def a_slow_follower_and_learner_are_unready_and_show_their_lag():
+def fall_behind(cluster):
+    """Gives a follower and the learner a backlog of over a minute. Returns the leader and that follower."""
+    leader, slow = harness.leader(cluster), harness.follower(cluster)
+    for name in (slow, "l1"):
+        arm(cluster, name, SLOW)
+    eventually(lambda: gateway.call(cluster.node(leader).client, "kv/put", {"key": b64("k")})
+               and all("failpoint apply.before" in cluster.log_text(name) for name in (slow, "l1")))
+    with writing(cluster, leader, "--connections=2 --streams=200"):
+        eventually(lambda: applied(cluster, leader) > 40000, PATIENCE_S)
+    return leader, slow
+
+
+def await_reason_in_status(cluster, name):
+    """The I/O loop that answers learns of a change just after the health checks."""
+    eventually(lambda: REASON in str(status(cluster, name).get("errors")))
+
+
+def a_slow_follower_and_learner_are_unready_and_show_their_lag(cluster):
+    leader, slow = fall_behind(cluster)
+    for asked in (leader, "p1"):
+        assert_lag_shows(cluster, asked, leader, (slow, "l1"))
+    for name in (slow, "l1"):
+        await_unready_and_live(cluster, name)
+    await_reason_in_status(cluster, slow)
+    own = status(cluster, slow)
+    assert int(own["raftIndex"]) >= int(own["raftAppliedIndex"]), own
+    assert check(cluster, slow, "/readyz/serving")[0] == 200
+    cluster.wait_ready(set(cluster.config["names"]) - {slow, "l1"})
+    assert coppicectl(cluster.node("p1").client, "get", "k").startswith("k")
+    for name in (slow, "l1"):
+        arm(cluster, name, "")
+    cluster.wait_ready([slow, "l1"])
+    assert cluster.log_text(slow).count(REASON) <= 1, "it has flapped"
+
+
+def slow_nodes_give_the_reason_while_they_also_catch_up():
+    """The follower catches up after an election that needs its vote, and the learner once it is too stale."""
     with running(3, 1) as cluster:
-        leader, slow = harness.leader(cluster), harness.follower(cluster)
-        for name in (slow, "l1"):
-            arm(cluster, name, SLOW)
-        eventually(lambda: gateway.call(cluster.node(leader).client, "kv/put", {"key": b64("k")})
-                   and all("failpoint apply.before" in cluster.log_text(name) for name in (slow, "l1")))
-        write(cluster, leader, "--operations=40000 --connections=2 --streams=200")
-        for asked in (leader, "p1"):
-            assert_lag_shows(cluster, asked, leader, (slow, "l1"))
+        leader, slow = fall_behind(cluster)
+        cluster.kill(leader)
         for name in (slow, "l1"):
             await_unready_and_live(cluster, name)
-        own = status(cluster, slow)
-        assert REASON in str(own["errors"]) and int(own["raftIndex"]) >= int(own["raftAppliedIndex"]), own
-        assert check(cluster, slow, "/readyz/serving")[0] == 200
-        cluster.wait_ready(set(cluster.config["names"]) - {slow, "l1"})
-        assert coppicectl(cluster.node("p1").client, "get", "k").startswith("k")
-        for name in (slow, "l1"):
-            arm(cluster, name, "")
-        cluster.wait_ready([slow, "l1"])
-        assert cluster.log_text(slow).count(REASON) <= 1, "it has flapped"
+            eventually(lambda name=name: "not caught up" in check(cluster, name, "/readyz/serving")[1])
+            await_reason_in_status(cluster, name)
+            assert cluster.log_text(name).count(REASON) == 1
 
 
 def a_learner_behind_a_slow_link_shows_its_lag():
@@ -178,8 +202,9 @@ def main():
                          a_burst_that_delays_all_voters_leaves_them_ready, count)
         results.each((a_slow_leader_is_unready, healthy_nodes_show_no_lag_under_writes))
     else:
-        results.each((a_slow_follower_and_learner_are_unready_and_show_their_lag,
-                      a_learner_behind_a_slow_link_shows_its_lag))
+        results.each((a_slow_follower_and_learner_are_unready_and_show_their_lag,),
+                     through=lambda case: harness.with_stable_leader(lambda: running(3, 1), case))
+        results.each((slow_nodes_give_the_reason_while_they_also_catch_up, a_learner_behind_a_slow_link_shows_its_lag))
     return results.close()
 
 
