@@ -31,6 +31,7 @@ METHOD = """\
 - **Memory** is the growth of the servers' anonymous memory, without the kernel's socket buffers.
 - **etcd hashes the password at every login**, so it gets fewer agents in that row, and too few
   to compare their memory or idle CPU.
+- **A lease counts as lost** if it expired or got no renewal for a whole TTL, after which etcd's Go client gives it up.
 - **Each row has {rounds}.** Lost leases are the total, and the other figures medians.
   The time until all are back includes the agents' work on the same cores."""
 
