@@ -15,9 +15,8 @@ from cluster.gateway import b64
 from support.failpoints import arm, start_all
 from support.relayed import relayed
 
-SLOW = "apply.before delay=1000"  # for each batch of up to 512 entries
-# Some entries are applied on the core loop, which in a leader must not block for an election timeout.
-SLOW_LEADER = "apply.before delay=400"
+SLOW = "worker.apply delay=1000"  # for each batch of up to 512 entries
+SLOW_LEADER = "worker.apply delay=400"
 BURST = "--connections=32 --streams=500"
 REASON = "applies entries too slowly"
 READ_CHECKS = ("/readyz", "/readyz/linearizable_read", "/health")
@@ -26,7 +25,8 @@ PATIENCE_S = 60
 
 @contextlib.contextmanager
 def running(voters, learners):
-    """Apply has its own thread, so a delay there does not hold up Raft."""
+    """Puts are applied on their own thread, so `worker.apply` delays them and not Raft. `apply.before` would also
+    block the core loop, which applies entries such as a node's registration."""
     extra = dict.fromkeys(("voter", "learner"), ["--write-pipeline=always"])
     with harness.coppice(voters, learners, 1, extra, started=["p1"], ready=False) as cluster:
         start_all(cluster)
@@ -107,7 +107,7 @@ def fall_behind(cluster):
     for name in (slow, "l1"):
         arm(cluster, name, SLOW)
     eventually(lambda: gateway.call(cluster.node(leader).client, "kv/put", {"key": b64("k")})
-               and all("failpoint apply.before" in cluster.log_text(name) for name in (slow, "l1")))
+               and all("failpoint worker.apply" in cluster.log_text(name) for name in (slow, "l1")))
     with writing(cluster, leader, "--connections=2 --streams=200"):
         eventually(lambda: applied(cluster, leader) > 40000, PATIENCE_S)
     return leader, slow

@@ -14,7 +14,7 @@ from support.failpoints import arm, start_all
 from support.releases import make_leader
 
 VOTERS = ["v1", "v2", "v3"]
-SLOW = "apply.before delay=500"
+SLOW = "worker.apply delay=500"
 HAND_OVER = "handing leadership over"
 MIB = 1 << 20
 
@@ -103,7 +103,7 @@ def log_is_bounded(cluster):
 
 def outrun(cluster):
     """v2 applies slowly while 10 MB of keys are overwritten, until the leader has truncated its log."""
-    arm(cluster, "v2", "apply.before delay=1000")
+    arm(cluster, "v2", "worker.apply delay=1000")
     for _ in range(8):
         put(cluster, "v1", 500, 100000)
         compact(cluster, "v1")
@@ -120,7 +120,7 @@ def slow_voter_replaces_a_dead_one(cluster):
 
 
 def stalled_voter_makes_a_quorum(cluster):
-    arm(cluster, "v2", "apply.before delay=10000")
+    arm(cluster, "v2", "worker.apply delay=10000")
     put(cluster, "v1", 1000, 100000)
     cluster.kill("v3")
     etcdctl(cluster.node("v1").client, "put", "k", "v")
@@ -137,7 +137,7 @@ def slow_voters_delay_no_write(cluster):
 
 
 def restart_leaves_the_backlog_on_disk(cluster):
-    arm(cluster, "v2", "apply.before delay=60000")
+    arm(cluster, "v2", "worker.apply delay=60000")
     for _ in range(8):
         put(cluster, "v1", 500, 100000)
         compact(cluster, "v1")
@@ -160,7 +160,7 @@ def hand_overs_back_off(cluster):
             if (current := harness.leader(cluster)) != leader:
                 leader = current
                 for name in VOTERS:
-                    arm(cluster, name, f"apply.before delay={1500 if name == leader else 230}")
+                    arm(cluster, name, f"worker.apply delay={1500 if name == leader else 230}")
             if not writer or writer.poll() is not None:
                 writer = etcdctl.start(cluster.node(leader).client, "put", "k", "v", stdout=subprocess.DEVNULL,
                                        stderr=subprocess.DEVNULL)
