@@ -26,6 +26,8 @@ from steps import STEPS, Definition, Level
 LEVELS = {None: {Level.DEFAULT}, "ci": {Level.DEFAULT, Level.CI}, "extra": {Level.EXTRA}, "all": set(Level)}
 CI_LIMIT_S = 85 * 60  # CI is cut off after 90 minutes, and a run that hangs should still print its logs
 CONFIGURE_LIMIT_S = 600
+FAILURE_LINE = re.compile(r"FAIL(?!POINTS)|error:|Error(:|$)|ERROR|: Failure$|\[[a-z-]+\]$")
+EXCEPTION_LINE = re.compile(r"[\w.]*Error\b")
 
 
 def describe(steps: Sequence[Definition]) -> str:
@@ -66,10 +68,12 @@ def parse_args(words: Sequence[str]) -> argparse.Namespace:
 
 
 def print_failure(step: Step) -> None:
-    """Prints the log's failure lines, each with the lines after it, and the end of the log."""
+    """Prints the log's failure lines, each with the lines after it, each traceback's last frame, and the log's end."""
     lines = step.log_path.read_text(encoding="utf-8").rpartition(RESUMED + "\n")[2].splitlines()
-    hits = [i for i, line in enumerate(lines) if re.search(r"FAIL|error:|Error:|ERROR|: Failure$|\[[a-z-]+\]$", line)]
-    shown = {i + after for i in hits[:15] + hits[-15:] for after in range(4)} | set(range(len(lines))[-15:])
+    hits = [i for i, line in enumerate(lines) if FAILURE_LINE.search(line)]
+    shown = set(range(len(lines))[-15:])
+    for i in hits[:15] + hits[-15:]:
+        shown.update(range(i - 3 if EXCEPTION_LINE.match(lines[i]) else i, i + 4))
     for line in (line for i, line in enumerate(lines) if i in shown):
         print("    | " + (line if len(line) <= 600 else line[:200] + " ... " + line[-400:]))
     print(f"    the whole log: {os.path.relpath(step.log_path, ROOT)}", flush=True)

@@ -188,6 +188,16 @@ class RunTest(unittest.TestCase):
         self.assertEqual([(result.step, result.failed) for result in done], [("lint", 1), ("build", 1)])
         self.assertIn("FAIL failed: false", self.printed.getvalue())
 
+    def test_a_failure_shows_the_statement_that_raised_it(self):
+        self.script("suite", "echo 'COPPICE_FAILPOINTS is set'; echo 'FAIL a case: '\n"
+                             f"{sys.executable} -c 'import runpy; runpy.run_path(\"{self.folder}/case.py\")'\n"
+                             "seq 20; echo '0 passed, 1 failed'")
+        (self.folder / "case.py").write_text("assert 503 == 200\n")
+        suites.run(self.step, [["suite"]], self.folder)
+        run_tests.print_failure(self.step)
+        self.assertIn("assert 503 == 200", self.printed.getvalue())
+        self.assertNotIn("FAILPOINTS", self.printed.getvalue())
+
     def test_steps_fail_once_the_whole_run_is_out_of_time(self):
         step, = run_tests.run_steps([Definition("late", lambda step: step.check("true"), Level.CI)], self.options, 0)
         self.assertEqual((step.passed, step.failed), (0, 1))
