@@ -26,8 +26,8 @@ from steps import STEPS, Definition, Level
 LEVELS = {None: {Level.DEFAULT}, "ci": {Level.DEFAULT, Level.CI}, "extra": {Level.EXTRA}, "all": set(Level)}
 CI_LIMIT_S = 85 * 60  # CI is cut off after 90 minutes, and a run that hangs should still print its logs
 CONFIGURE_LIMIT_S = 600
-FAILURE_LINE = re.compile(r"FAIL(?!POINTS)|error:|Error(:|$)|ERROR|: Failure$|\[[a-z-]+\]$")
-EXCEPTION_LINE = re.compile(r"[\w.]*Error\b")
+FAILURE_LINE = re.compile(r"FAIL(?!POINTS)|error:|Error:|ERROR|: Failure$|\[[a-z-]+\]$")
+EXCEPTION_LINE = re.compile(r"[\w.]*(Error|Exception|TimeoutExpired)\b")
 
 
 def describe(steps: Sequence[Definition]) -> str:
@@ -68,9 +68,9 @@ def parse_args(words: Sequence[str]) -> argparse.Namespace:
 
 
 def print_failure(step: Step) -> None:
-    """Prints the log's failure lines, each with the lines after it, each traceback's last frame, and the log's end."""
+    """Prints the log's failure lines, each with the lines after it, the frame before an exception, and the end."""
     lines = step.log_path.read_text(encoding="utf-8").rpartition(RESUMED + "\n")[2].splitlines()
-    hits = [i for i, line in enumerate(lines) if FAILURE_LINE.search(line)]
+    hits = [i for i, line in enumerate(lines) if FAILURE_LINE.search(line) or EXCEPTION_LINE.match(line)]
     shown = set(range(len(lines))[-15:])
     for i in hits[:15] + hits[-15:]:
         shown.update(range(i - 3 if EXCEPTION_LINE.match(lines[i]) else i, i + 4))
