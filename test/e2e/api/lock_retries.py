@@ -154,10 +154,15 @@ def a_late_release_spares_the_next_acquisition(scene, rpc):
 
 def a_release_does_not_wait_for_a_slow_store(scene, rpc):
     """The learner's store applies nothing, but the learner forwards writes."""
+    def delays():
+        return scene.cluster.log_text(scene.node).count("failpoint worker.apply")
+
     release, request = release_of(rpc, scene.voter.call(rpc, **scene.contend))
+    before = delays()
     failpoints.arm(scene.cluster, scene.node, "worker.apply delay=4000")
     try:
         scene.other.put(b"slow")
+        harness.eventually(lambda: delays() > before)
         assert succeeds_within(2, scene.other, release, **request), "the release has waited for the store"
     finally:
         failpoints.arm(scene.cluster, scene.node, "")
