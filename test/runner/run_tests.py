@@ -68,7 +68,7 @@ def parse_args(words: Sequence[str]) -> argparse.Namespace:
 
 
 def print_failure(step: Step) -> None:
-    """Prints the log's failure lines, each with the lines after it, the frame before an exception, and the end."""
+    """Prints the log's last lines, and its failure lines with their context, such as a traceback's last frame."""
     lines = step.log_path.read_text(encoding="utf-8").rpartition(RESUMED + "\n")[2].splitlines()
     hits = [i for i, line in enumerate(lines) if FAILURE_LINE.search(line) or EXCEPTION_LINE.match(line)]
     shown = set(range(len(lines))[-15:])

@@ -190,9 +190,8 @@ class RunTest(unittest.TestCase):
 
     def test_a_failure_shows_the_statement_that_raised_it(self):
         self.script("suite", "echo 'COPPICE_FAILPOINTS is set'; echo 'FAIL a case: '\n"
-                             f"{sys.executable} -c 'import runpy; runpy.run_path(\"{self.folder}/case.py\")'\n"
-                             "seq 20; echo '0 passed, 1 failed'")
-        (self.folder / "case.py").write_text("assert 503 == 200\n")
+                             f"{sys.executable} {self.folder}/case.py; seq 20; echo '0 passed, 1 failed'")
+        (self.folder / "case.py").write_text("def case():\n    assert 503 == 200\ncase()\n")
         suites.run(self.step, [["suite"]], self.folder)
         run_tests.print_failure(self.step)
         self.assertIn("assert 503 == 200", self.printed.getvalue())
