@@ -96,6 +96,7 @@ class Coppice(Cluster):
         for name in self.config["names"]:
             self.start(name)
         self.wait_ready(self.config["names"])
+        harness.await_discovery(self)
 
     def close(self):
         for channel in self._channels.values():

@@ -3,7 +3,7 @@
 import os
 import pathlib
 
-from support.harness import server_environment
+from support.harness import await_discovery, server_environment
 
 
 def arm(cluster, name, line):
@@ -20,3 +20,4 @@ def start_all(cluster):
     for name in cluster.config["names"]:
         cluster.start(name)
     cluster.wait_ready(cluster.config["names"])
+    await_discovery(cluster)

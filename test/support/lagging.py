@@ -9,7 +9,6 @@ from cluster.ports import free_port
 from support import auth_cluster, harness
 from support.auth_client import password_of
 from support.fault_proxy import FaultProxy
-from support.relayed import backends_reached
 
 LAG_S = 0.05
 USER = "web"  # it may read and write /app/ and /locks/
@@ -57,7 +56,6 @@ def clusters():
         tight = f"{harness.HOST}:{free_port()}"
         listeners = {"l1": f"https://{tight}?consistency=bounded&max-staleness=1ms"}
         with _behind_network(coppice, (1, 1, 2), listeners) as ours, _behind_network(etcd, (2, 0, 0), {}) as theirs:
-            harness.eventually(lambda: all(backends_reached(coppice.log_text(name)) == 2 for name in ("p1", "p2")))
             coppice.coppicectl()(coppice.node("v1").client, f"--user=root:{password_of('root')}",
                                  "read-lease", "add", LEASED_PREFIX)
             leader, follower = harness.leader(etcd), harness.follower(etcd)

@@ -1,14 +1,9 @@
 """Starts a cluster whose peer connections pass through a FaultProxy."""
 
 import contextlib
-import re
 
 from support import harness
 from support.fault_proxy import FaultProxy
-
-
-def backends_reached(log: str) -> int:
-    return len(set(re.findall(r"connected to (?:voter|learner) (\w+)", log)))
 
 
 @contextlib.contextmanager
@@ -31,8 +26,7 @@ def relayed(voters, learners, extra=None):
             for name in names:
                 cluster.start(name)
             cluster.wait_ready(names)
-            # A proxy is ready with one backend. Cut off from that too early, it would never discover the learners.
-            harness.eventually(lambda: backends_reached(cluster.log_text("p1")) == voters + learners)
+            harness.await_discovery(cluster)
             yield cluster, network
         finally:
             network.heal()

@@ -57,7 +57,6 @@ def main():
         cluster.stop(["v1"])
         addresses = listeners.add_listeners(cluster, LOCAL)
         failpoints.start_all(cluster)
-        harness.eventually(lambda: cluster.scrape("p1").sum("coppice_proxy_backends") >= 2)
         for name in ("l1", "p1"):
             for case in (opens_while_the_leader_hangs, starts_after_the_connections_write):
                 results.case(f"{name}: {case.__name__.replace('_', ' ')}", case, cluster, name, addresses[name][0])
