@@ -43,7 +43,8 @@ def server_environment():
 def coppice(voters=1, learners=0, proxies=0, extra=None, timeout_s=READY_TIMEOUT_S, *, started=None, ready=True,
             tls=False, auth=False, backup=None, bin_dir=BIN_DIR):
     """A Cluster, ready; stopped and removed afterwards. On failure its logs' ends are printed.
-    `started`: the names of those that are started; all. `backup`: a file that its voters are restored from."""
+    `started`: the names of those that are started; all. `backup`: a file that its voters are restored from.
+    `ready` also waits for await_discovery()."""
     folder = tempfile.mkdtemp(prefix="coppice-e2e-")
     cluster = Cluster(folder, bin_dir)
     base_port = free_base_port()

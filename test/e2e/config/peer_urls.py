@@ -10,7 +10,9 @@ from harness import coppicectl, eventually
 
 def the_wrong_address_is_named():
     url = f"http://{harness.HOST}:{harness.free_port()}"
-    with harness.coppice(1, 1, 1, extra={"learner": [f"--advertise-peer-urls={url}"]}) as cluster:
+    with harness.coppice(1, 1, 1, extra={"learner": [f"--advertise-peer-urls={url}"]}, ready=False) as cluster:
+        cluster.wait_ready(cluster.config["names"])  # the proxy will never reach the learner
+
         def reported(name):
             done = coppicectl.run(cluster.node(name).client, "cluster")
             return f"l1 answers clients, but not at {url} (" in done.stderr and " unreachable " in done.stdout
