@@ -28,6 +28,7 @@ from .gateway import http_get
 from .layout import INSTALLED, LOCAL_COMMAND
 from .metrics import Scrape
 from .ports import HOST, PORT_SPAN
+from .wait import becomes_true
 
 ROLES = {"v": "voter", "l": "learner", "p": "proxy"}
 FIRST_PORT = {"v": 0, "l": 100, "p": 400}
@@ -332,7 +333,12 @@ class Cluster:
             f.write(f"{process.pid} {start_time(process.pid)}\n")
 
     def signal(self, name, number):
-        os.kill(self.require_pid(name), number)
+        """After SIGSTOP, waits until the process has stopped. Its other threads can still answer until then."""
+        pid = self.require_pid(name)
+        os.kill(pid, number)
+        if number == signal.SIGSTOP:
+            with contextlib.suppress(OSError):  # it has exited
+                becomes_true(lambda: is_paused(pid), STOP_TIMEOUT_S, every_s=0.001)
 
     def _gone(self, name, deadline):
         while self.pid(name) is not None:

@@ -15,7 +15,6 @@ import threading
 import time
 
 import harness
-from cluster import is_paused
 from support import read_leases_cluster
 from support.auth_client import Refused, expect, prefix
 from support.read_leases_cluster import KEY, PREFIX, answer_of, is_transient, running, values
@@ -60,7 +59,6 @@ def check_not_older(response, revision, who):
 
 def pause(cluster, name):
     cluster.signal(name, signal.SIGSTOP)
-    harness.eventually(lambda: is_paused(cluster.pid(name)), every_s=0.001)
 
 
 def write_while_held_back(writer):

@@ -17,7 +17,6 @@ from unittest import mock
 
 import harness
 from harness import eventually
-from cluster import is_paused
 from cluster.ctl import Tool, environment
 from support import attach_rig, auth_cluster
 from support.auth_client import DENIED, METHODS, NO_USER, OK, expect, password_of, prefix
@@ -64,7 +63,6 @@ def crash_after(cluster, names, token=None):
         cluster.client(name, token).call("Range", key=b"any")
         cluster.client(name, token).call("Defragment")  # flushes
         cluster.signal(name, signal.SIGSTOP)
-        eventually(lambda: is_paused(cluster.pid(name)))
         stores[name] = next(Path(cluster.folder, name).rglob("CURRENT")).parent
         shutil.copytree(stores[name], f"{cluster.folder}/{name}.flushed", ignore=shutil.ignore_patterns("RESERVE"))
         cluster.signal(name, signal.SIGCONT)

@@ -10,7 +10,6 @@ import functools
 import signal
 
 import harness
-from cluster import is_paused
 from support import auth_client, auth_cluster, stubs
 from support.auth_client import (BAD_TOKEN, DENIED, NO_USER, OK, UNAVAILABLE, UNKNOWN, cancel_reason, expect,
                                  password_of, prefix, status_of)
@@ -34,7 +33,6 @@ def paused(cluster, *nodes):
     for node in nodes:
         cluster.signal(node, signal.SIGSTOP)
     try:
-        harness.eventually(lambda: all(is_paused(cluster.pid(node)) for node in nodes), every_s=0.001)
         yield
     finally:
         for node in nodes:
