@@ -82,7 +82,7 @@ def await_discovery(cluster: Cluster) -> None:
     """Waits until each I/O thread of each running proxy uses every running voter and learner.
 
     A proxy is ready with one backend, and hears of a later learner from a node that it knows. If a case stops the
-    voters before that, the proxy never finds the learner.
+    voters before that, the proxy never finds the learner. This suits up to 8 learners: of more, a proxy uses only some.
     """
     running = [node for node in cluster.nodes() if cluster.pid(node.name) is not None]
     proxies = [node.name for node in running if node.role == "proxy"]

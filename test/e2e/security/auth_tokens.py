@@ -63,7 +63,9 @@ def survives_restarts(cluster):
     kept = cluster.client(cluster.front(), token)
     for stop in (lambda: [cluster.kill(name) for name in names], lambda: cluster.stop(names)):
         stop()
-        cluster.start_all()
+        for name in names:
+            cluster.start(name)
+        cluster.wait_ready(names)  # readiness alone must be enough
         expect(kept.status("Health/Check"), OK, "the first call after a restart")
         writes_again(cluster, token)
         for name in names:
