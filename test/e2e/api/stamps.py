@@ -73,7 +73,14 @@ def runs_the_manual(cluster: auth_cluster.Coppice) -> None:
 def writes_only_to_close_a_time(cluster: auth_cluster.Coppice) -> None:
     client = cluster.client("l1")
     leader = cluster.client(harness.leader(cluster))
-    before = int(leader.call("Status")["raftIndex"])
+
+    def idle_index():
+        """Nodes may still be registering, which they retry every 0.5 s."""
+        first = leader.call("Status")["raftIndex"]
+        time.sleep(0.6)
+        return leader.call("Status")["raftIndex"] == first and int(first)
+
+    before = harness.eventually(idle_index)
     soon = time.time_ns() // 1000 + 900_000
     answer = client.call("RevisionAt", time_us=soon)
     assert time.time_ns() // 1000 > soon

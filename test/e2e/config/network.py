@@ -8,13 +8,14 @@ the cases that need one are reported as skipped.
 import contextlib
 import json
 import os
+import re
 import socket
 import subprocess
 import sys
 
 import harness
 from harness import etcdctl
-from support.network import PATIENCE_S, await_log, await_ok, isolate, request, run, serves, url
+from support.network import PATIENCE_S, await_log, await_ok, isolate, log_of, request, run, serves, url
 
 
 def etcdctl_get(endpoints):
@@ -83,6 +84,7 @@ def all_tiers_get_past_a_hung_first_url(nodes):
                                initial_cluster=cluster) for name, both in peers.items()]
         clients += [nodes.start(role, role, upstream=",".join(peers["a"])) for role in ("learner", "proxy")]
         serves(*clients)
+        harness.eventually(lambda: len(set(re.findall(r"connected to voter (\w+)", log_of("proxy")))) == 3, PATIENCE_S)
         nodes.stop("a")
         serves(*clients[1:])
 

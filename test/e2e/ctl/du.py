@@ -109,7 +109,9 @@ def works_without_space(cluster):
 
 
 def needs_root(cluster):
-    cluster.enable().add_user("web", "READWRITE", b"/")
+    root = cluster.enable()
+    root.add_user("web", "READWRITE", b"/")
+    cluster.client("l1", root.token).call("Range", key=b"any")  # du reads the learner's state without waiting
     for name in TIERS:
         tool = tool_at(cluster, name)
         tool.fails("du", 1, "user name is empty")

@@ -8,6 +8,7 @@ import time
 
 import harness
 from support import space
+from support.operations import oldest_file
 from support.space import SMALL, wait
 
 VOTERS = ["v1", "v2", "v3"]
@@ -110,6 +111,7 @@ def a_new_learner_does_not_replay_data_that_is_gone():
         for i in range(200):
             space.put(cluster, "v1", f"a/{i}", bytes(space.MIB))
         space.shrink(cluster, "v1")
+        harness.eventually(lambda: oldest_file(cluster, "v1") > 1)  # the gauge may be from before the last puts
         harness.eventually(lambda: cluster.scrape("v1").sum("coppice_log_bytes") < 130 * space.MIB, 30)
         cluster.start("l1")
         space.assert_recovers(cluster, ["v1", "l1"])

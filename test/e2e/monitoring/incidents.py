@@ -24,7 +24,7 @@ def start(nodes, **voter_flags):
     """Returns the client URLs of the voter and the proxy, and the voter's peer URL."""
     peer = url()
     voter = nodes.start("voter", "voter", listen_peer_urls=peer, bcrypt_cost=4, **voter_flags)
-    proxy = nodes.start("proxy", "proxy", upstream=peer)
+    proxy = nodes.start("proxy", "proxy", upstream=peer, threads=1)  # coppice_proxy_backends counts per thread
     network.serves(voter, proxy)
     return voter, proxy, peer
 
