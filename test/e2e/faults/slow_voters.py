@@ -87,16 +87,24 @@ def equally_slow_voters_keep_their_leader(cluster):
 
 def log_is_bounded(cluster):
     """10 MB of keys are overwritten 60 times."""
+    def snapshots():
+        return metric(cluster, "v2", "coppice_snapshots_installed_total")
+
+    def log_is_short():
+        usual = max(metric(cluster, "v3", "coppice_log_bytes"), 128 * MIB)
+        return metric(cluster, "v2", "coppice_log_bytes") <= usual + 128 * MIB
+
     arm(cluster, "v2", SLOW)
     for _ in range(12):
+        before = snapshots()
         put(cluster, "v1", 500, 100000)
         compact(cluster, "v1")
-        usual = max(metric(cluster, "v3", "coppice_log_bytes"), 128 * MIB)
-        assert metric(cluster, "v2", "coppice_log_bytes") <= usual + 128 * MIB
+        if not log_is_short():  # It grows at the writer's pace while the slow voter installs a snapshot.
+            eventually(lambda: snapshots() > before and log_is_short())
     etcdctl(cluster.node("l1").client, "get", "k", "--command-timeout=30s")
     arm(cluster, "v2", "")
     eventually(lambda: behind(cluster, "v2") <= 0, 60)
-    assert metric(cluster, "v2", "coppice_snapshots_installed_total") >= 1
+    assert snapshots() >= 1
     hashes = {etcdctl.json(cluster.node(name).client, "endpoint", "hashkv")[0]["HashKV"]["hash"] for name in VOTERS}
     assert len(hashes) == 1
 
