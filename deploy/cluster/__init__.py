@@ -12,8 +12,8 @@ AssertionError if it does not.
 
 from .gateway import http_get
 from .nodes import (COUNT_MAX, READY_TIMEOUT_S, Cluster, ClusterError, Node, disk_mib, is_paused, memory_mib,
-                    start_time)
+                    start_time, threads_of)
 from .ports import HOST, PORT_SPAN
 
 __all__ = ["COUNT_MAX", "HOST", "PORT_SPAN", "READY_TIMEOUT_S", "Cluster", "ClusterError", "Node", "disk_mib",
-           "http_get", "is_paused", "memory_mib", "start_time"]
+           "http_get", "is_paused", "memory_mib", "start_time", "threads_of"]

@@ -111,6 +111,15 @@ def is_paused(pid):
         return f.read().rpartition(")")[2].split()[0] in "Tt"
 
 
+def threads_of(pid: int) -> list[str]:
+    """The name of each thread of a process."""
+    names = []
+    for task in Path(f"/proc/{pid}/task").iterdir():
+        with contextlib.suppress(OSError):  # the thread has exited
+            names.append((task / "comm").read_text().strip())
+    return names
+
+
 class Cluster:
     """Thread: one. Commands of several processes on one folder are for the caller to serialize."""
 

@@ -13,7 +13,7 @@ from pathlib import Path
 from typing import NamedTuple
 
 import harness  # noqa: F401  (extends sys.path)
-from cluster import ClusterError, disk_mib, is_paused, memory_mib
+from cluster import ClusterError, disk_mib, is_paused, memory_mib, threads_of
 from cluster.metrics import Scrape
 from rig import SoakCluster
 
@@ -87,11 +87,7 @@ def levels(samples: Sequence[Sample]) -> list[Level]:
 
 def thread_names(pid: int) -> Counter[str]:
     """Counts a process's threads by name, without a trailing number."""
-    names: Counter[str] = Counter()
-    for task in Path(f"/proc/{pid}/task").iterdir():
-        with contextlib.suppress(OSError):  # the thread has exited
-            names[(task / "comm").read_text().strip().rstrip(string.digits)] += 1
-    return names
+    return Counter(name.rstrip(string.digits) for name in threads_of(pid))
 
 
 def extra_threads(names: Counter[str], loops: int) -> int:

@@ -13,9 +13,8 @@ import sys
 import tempfile
 import time
 import traceback
-from pathlib import Path
 
-from cluster import HOST, READY_TIMEOUT_S, Cluster  # noqa: F401
+from cluster import HOST, READY_TIMEOUT_S, Cluster, threads_of  # noqa: F401
 from cluster import http_get as _http_get
 from cluster.ctl import Tool
 from cluster.etcd import Etcd
@@ -69,25 +68,19 @@ def coppice(voters=1, learners=0, proxies=0, extra=None, timeout_s=READY_TIMEOUT
         shutil.rmtree(folder, ignore_errors=True)
 
 
-def _io_threads(proxy_pid: int) -> int:
-    """The first is the main thread, and the others are named io1, io2 and so on."""
-    names = set()
-    for path in Path(f"/proc/{proxy_pid}/task").glob("*/comm"):
-        with contextlib.suppress(OSError):  # the thread has exited
-            names.add(path.read_text())
-    return 1 + sum(name.startswith("io") for name in names)
-
-
 def await_discovery(cluster: Cluster) -> None:
     """Waits until each I/O thread of each running proxy uses every running voter and learner.
 
     A proxy is ready with one backend, and hears of a later learner from a node that it knows. If a case stops the
-    voters before that, the proxy never finds the learner. This suits up to 8 learners: of more, a proxy uses only some.
+    voters before that, the proxy never finds the learner. With more than 8 learners this wait times out, because
+    a proxy then connects to only some of them.
     """
     running = [node for node in cluster.nodes() if cluster.pid(node.name) is not None]
     proxies = [node.name for node in running if node.role == "proxy"]
     for name in proxies:
-        links = _io_threads(cluster.require_pid(name)) * (len(running) - len(proxies))
+        # The first I/O thread is the main thread. The others are named io1, io2 and so on.
+        threads = 1 + len({each for each in threads_of(cluster.require_pid(name)) if each.startswith("io")})
+        links = threads * (len(running) - len(proxies))
         eventually(lambda: cluster.scrape(name).sum("coppice_proxy_backends") == links)
 
 
