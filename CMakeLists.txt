@@ -1,5 +1,5 @@
 cmake_minimum_required(VERSION 3.25)
-project(coppice VERSION 0.17.0 LANGUAGES CXX)
+project(coppice VERSION 0.18.0 LANGUAGES CXX)
 
 if(POLICY CMP0167)
   cmake_policy(SET CMP0167 NEW)  # use the CMake package that Boost installs

@@ -7,7 +7,7 @@
 namespace coppice {
 
 // Our own release.
-constexpr std::string_view kVersion = "0.17.0";
+constexpr std::string_view kVersion = "0.18.0";
 // The etcd whose behaviour this is. Clients switch features by it: kube-apiserver its progress
 // requests.
 constexpr std::string_view kEtcdVersion = "3.7.0";
@@ -19,7 +19,7 @@ std::string BuildVersion();
 // understands, so a change that adds either must raise it.
 using MinorVersion = std::uint16_t;
 constexpr MinorVersion kUnknownVersion = 0;
-constexpr MinorVersion kOwnVersion = 17;
+constexpr MinorVersion kOwnVersion = 18;
 // The oldest release that may be a peer, and the only target of a downgrade.
 constexpr MinorVersion kPreviousVersion = kOwnVersion - 1;
 

@@ -1,13 +1,13 @@
 # One image has all three servers and the tools. Its build context is the output folder of deploy/package.py:
 #
 #   deploy/package.py --only tarball
-#   docker build -f deploy/container/Dockerfile -t coppice:0.17.0 build/packages
+#   docker build -f deploy/container/Dockerfile -t coppice:0.18.0 build/packages
 
 # The base needs glibc 2.36 or later, and bash and coreutils for health checks and backups.
 ARG BASE=debian:12-slim
 
 FROM $BASE AS unpacked
-ARG VERSION=0.17.0
+ARG VERSION=0.18.0
 ARG TARGETARCH
 COPY coppice-$VERSION-linux-$TARGETARCH.tar.gz /coppice.tar.gz
 # The Python scripts are left out, because the image has no interpreter.
@@ -22,7 +22,7 @@ RUN test -s /etc/ssl/certs/ca-certificates.crt \
 RUN mkdir /certs && { test ! -s /etc/ssl/certs/ca-certificates.crt || cp /etc/ssl/certs/ca-certificates.crt /certs; }
 
 FROM $BASE
-ARG VERSION=0.17.0
+ARG VERSION=0.18.0
 LABEL org.opencontainers.image.title=Coppice \
       org.opencontainers.image.version=$VERSION \
       org.opencontainers.image.licenses=Apache-2.0

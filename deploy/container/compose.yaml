@@ -2,7 +2,7 @@
 name: coppice
 
 x-container: &container
-  image: ${COPPICE_IMAGE:-coppice:0.17.0}
+  image: ${COPPICE_IMAGE:-coppice:0.18.0}
   pull_policy: never
   read_only: true
   cap_drop: [ALL]

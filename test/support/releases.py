@@ -10,7 +10,7 @@ from cluster.ctl import Tool
 from cluster.gateway import b64
 from support.harness import COPPICECTL, ROOT, eventually, leader
 
-CURRENT, PREVIOUS = "0.17", "0.16"
+CURRENT, PREVIOUS = "0.18", "0.17"
 FIXTURES = os.path.join(ROOT, "test", "upgrade", "fixtures")
 NO_READ_LEASES = {"duration_ms": 2000, "prefixes": []}
 

@@ -13,7 +13,7 @@ TEST(Http, VersionIsEtcdsJsonAndOurOwn) {
   const rpc::HttpResponse got = MakeHttpHandler({})("/version", "");
   EXPECT_EQ(got.status, 200);
   EXPECT_EQ(got.content_type, "application/json");
-  EXPECT_EQ(got.body, R"({"etcdserver":"3.7.0","etcdcluster":"3.7.0","coppice":"0.17.0"})");
+  EXPECT_EQ(got.body, R"({"etcdserver":"3.7.0","etcdcluster":"3.7.0","coppice":"0.18.0"})");
 }
 
 TEST(Http, HealthSaysWhyNot) {

@@ -135,7 +135,7 @@ TEST(Flags, HelpAndVersionAreNoErrors) {
   EXPECT_EQ(Parsed({"--help"}).code, 0);
   const Parsed version({"--version"});
   EXPECT_EQ(version.code, 0);
-  EXPECT_EQ(version.out, "coppice-test 0.17.0\n");
+  EXPECT_EQ(version.out, "coppice-test 0.18.0\n");
 }
 
 TEST(Flags, TheSecretIsTheFilesContentWithoutItsNewline) {

@@ -68,7 +68,7 @@ STEPS = [
     ("Maintenance", "Hash", "maintenance/hash", {}),
     ("Maintenance", "Snapshot", "maintenance/snapshot", {}),
     ("Maintenance", "MoveLeader", "maintenance/transfer-leadership", {"targetID": "1234"}),
-    ("Maintenance", "Downgrade", "maintenance/downgrade", {"action": "VALIDATE", "version": "0.16"}),
+    ("Maintenance", "Downgrade", "maintenance/downgrade", {"action": "VALIDATE", "version": "0.17"}),
     ("Cluster", "MemberList", "cluster/member/list", {}),
     ("Cluster", "MemberAdd", "cluster/member/add", {}),
     ("Cluster", "MemberAdd", "cluster/member/add", {"peerURLs": ["nonsense"]}),

@@ -38,7 +38,7 @@ FILL = ["put k/b 3", "put k/a 1", "put k/d 2", "put k/c '<ü&>'", "put k/b 4", "
 # These change nothing and run on the keys of FILL, so even revisions and protobuf bytes must be equal.
 READS = [
     *formats("get k/ --prefix", "get none", "member list", "endpoint status", "endpoint health", "endpoint hashkv",
-             "alarm list", "alarm disarm", "downgrade validate 0.16", "auth status", "user list", "role list",
+             "alarm list", "alarm disarm", "downgrade validate 0.17", "auth status", "user list", "role list",
              'txn < value("k/a") = "\\061"\n\nget k/a\n\n\n', "move-leader {leader} --endpoints={voters}"),
     *with_hex("get k/a", "member list", "endpoint status", "endpoint hashkv", "alarm list"),
     *(f"get k/ --prefix {flags}" for flags in (
@@ -114,8 +114,8 @@ CHANGES = {
           for flags, key in (("--dest-prefix=to/", "to/b"), ("--no-dest-prefix --max-txn-ops=1", "b"),
                              ("--rev={r2} --dest-prefix=to/", "to/b"))),
         "make-mirror", "make-mirror --dest-prefix=a --no-dest-prefix {v1}", "del from/ --prefix"],
-    "downgrade": ["downgrade enable 0.16", "downgrade enable 0.16", "downgrade cancel",
-                  Await("downgrade validate 0.16", "success")],
+    "downgrade": ["downgrade enable 0.17", "downgrade enable 0.17", "downgrade cancel",
+                  Await("downgrade validate 0.17", "success")],
 }
 
 ROOT = "--user=root:pw"

@@ -154,9 +154,9 @@ def start_all_tiers(block, shell):
 def maintain_and_restore(block, shell):
     voters = start_all_tiers(block, shell)
     shell.run_all(block("monitoring", "readyz"))
-    eventually(lambda: '"cluster_version":"0.17"' in shell.run_all(block("upgrades", "cluster")), 30)
-    assert "version 0.16" in shell.run_all(block("upgrades", "enable")), "the downgrade lowers the cluster version"
-    assert "version 0.17" in shell.run_all(block("upgrades", "cancel")), "canceling raises it again"
+    eventually(lambda: '"cluster_version":"0.18"' in shell.run_all(block("upgrades", "cluster")), 30)
+    assert "version 0.17" in shell.run_all(block("upgrades", "enable")), "the downgrade lowers the cluster version"
+    assert "version 0.18" in shell.run_all(block("upgrades", "cancel")), "canceling raises it again"
     for text in ("hashkv", "compaction"):
         shell.run_all(block("maintenance", text))
     shell.run_all(block("backup-and-restore", "snapshot save") + block("backup-and-restore", "--stdout"))

@@ -16,7 +16,7 @@ def every_node_reports(cluster):
 def only_the_previous_release_is_a_target(cluster):
     for version in ("", "2", "0.x", "0.2.0.0"):
         assert downgrade(cluster, "VALIDATE", version) == "etcdserver: wrong downgrade target version format"
-    for version in ("0.2", "0.15", CURRENT, "3.6"):
+    for version in ("0.2", "0.16", CURRENT, "3.6"):
         assert downgrade(cluster, "ENABLE", version) == "etcdserver: invalid downgrade target version"
     for version in (PREVIOUS, PREVIOUS + ".0"):
         assert downgrade(cluster, "VALIDATE", version) == CURRENT
