@@ -212,15 +212,14 @@ std::string LeaseShare(const Tree& series) {
   return fmt::format("  {:.1f}% by lease", 100 * series.get<double>("by_lease") / ok);
 }
 
-// Results of release 0.14 and earlier have no `values`, only the size that was asked for.
 std::string SizesText(const Tree& tree) {
   std::uint64_t min = UINT64_MAX;
   std::uint64_t max = 0;
   const auto mean = tree.get<std::uint64_t>("run.value_size");
   for (const auto& [unused, series] : tree.get_child("series")) {
-    if (series.get<std::uint64_t>("values.count", 1) == 0) continue;
-    min = std::min(min, series.get("values.min", mean));
-    max = std::max(max, series.get("values.max", mean));
+    if (series.get<std::uint64_t>("values.count") == 0) continue;
+    min = std::min(min, series.get<std::uint64_t>("values.min"));
+    max = std::max(max, series.get<std::uint64_t>("values.max"));
   }
   if (min > max) return "";
   if (min == max) return fmt::format(" of {} B", min);
@@ -231,10 +230,9 @@ std::string Heading(const Tree& tree) {
   const auto run = [&tree](const std::string& name) {
     return tree.get<std::string>("run." + name);
   };
-  const std::string targets =
-      run("targets") + (tree.get<std::string>("run.server", "") == "etcd" ? " (etcd)" : "");
+  const std::string targets = run("targets") + (run("server") == "etcd" ? " (etcd)" : "");
   const std::string time = fmt::format("{:.1f} s{}", tree.get<double>("seconds"),
-                                       tree.get("partial", false) ? ", partial" : "");
+                                       tree.get<bool>("partial") ? ", partial" : "");
   if (run("scenario") == "fleet") {
     return fmt::format("fleet on {}: {} agents, TTL {} s, {}\n", targets,
                        tree.get<std::string>("fleet.agents"), tree.get<std::string>("fleet.ttl_s"),
@@ -245,7 +243,7 @@ std::string Heading(const Tree& tree) {
     data = run("keys") + " leases, ";
   } else if (run("scenario") != "grant") {
     data = fmt::format("{} {}keys{}, {}, ", run("keys"),
-                       tree.get("run.existing_keys", false) ? "existing " : "", SizesText(tree),
+                       tree.get<bool>("run.existing_keys") ? "existing " : "", SizesText(tree),
                        run("distribution"));
   }
   return fmt::format("{} {} on {}: {}{} x {} in flight, {}\n", run("scenario"), run("consistency"),
@@ -264,7 +262,7 @@ std::string Table(const Tree& tree) {
     out += fmt::format("{:<{}}{}", series.get<std::string>("name"), width,
                        Row(series, series.get<double>("per_s")));
     for (const char* unusual : {"errors", "wrong", "missing", "stricter"}) {
-      const auto count = series.get<std::uint64_t>(unusual, 0);
+      const auto count = series.get<std::uint64_t>(unusual);
       if (count > 0) out += fmt::format("  {} {}", count, unusual);
     }
     out += LeaseShare(series) + '\n';
@@ -283,8 +281,8 @@ std::string Table(const Tree& tree) {
                        cpu.get<double>("us_per_request"), cpu.get<double>("cores"),
                        cpu.get<bool>("incomplete") ? "  (a process ended)" : "");
   }
-  if (const auto warnings = tree.get_child_optional("warnings")) {  // since 0.12
-    for (const auto& [unused, warning] : *warnings) out += "warning: " + warning.data() + '\n';
+  for (const auto& [unused, warning] : tree.get_child("warnings")) {
+    out += "warning: " + warning.data() + '\n';
   }
   return out;
 }

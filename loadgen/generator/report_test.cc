@@ -70,15 +70,5 @@ TEST(Report, DescribesWhatWasMeasured) {
             "grant linearizable on a:1: 8 x 32 in flight, 1.0 s");
 }
 
-TEST(Report, PrintsAResultOfAnEarlierRelease) {
-  const auto table = TableOf(R"({
-    "run": {"scenario": "put", "consistency": "linearizable", "targets": "a:1", "keys": 5,
-            "value_size": 64, "distribution": "hot", "connections": 1, "streams": 2},
-    "seconds": 1, "unit": "request", "watch": {"watchers": 0}, "errors": [], "cpu": [],
-    "series": [{"name": "put", "ok": 1, "per_s": 1, "errors": 0, "wrong": 0, "missing": 0}]})");
-  ASSERT_TRUE(table.ok()) << table.status();
-  EXPECT_TRUE(table->starts_with("put linearizable on a:1: 5 keys of 64 B, hot, 1 x 2 in flight"));
-}
-
 }  // namespace
 }  // namespace coppice::loadgen

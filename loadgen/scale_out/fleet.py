@@ -179,18 +179,15 @@ def merge_latency(parts: Sequence[Json]) -> Json:
 
 
 def merge_values(series: Sequence[Json]) -> Json:
-    """Returns the field `values` for these series together, or nothing for generators of 0.14, which lack it."""
-    if not all("values" in one for one in series):
-        return {}
     parts = [one["values"] for one in series if one["values"]["count"]]
-    return {"values": {"count": sum(part["count"] for part in parts), "bytes": sum(part["bytes"] for part in parts),
-                       "min": min((part["min"] for part in parts), default=0),
-                       "max": max((part["max"] for part in parts), default=0)}}
+    return {"count": sum(part["count"] for part in parts), "bytes": sum(part["bytes"] for part in parts),
+            "min": min((part["min"] for part in parts), default=0),
+            "max": max((part["max"] for part in parts), default=0)}
 
 
 def merge_series(parts: Sequence[Json], seconds: float) -> Json:
-    counts = {name: sum(part.get(name, 0) for part in parts) for name in COUNTS}
-    return {"name": parts[0]["name"], **counts, "per_s": counts["ok"] / seconds, **merge_values(parts),
+    counts = {name: sum(part[name] for part in parts) for name in COUNTS}
+    return {"name": parts[0]["name"], **counts, "per_s": counts["ok"] / seconds, "values": merge_values(parts),
             **merge_latency(parts)}
 
 
@@ -213,13 +210,13 @@ def merge(results: Sequence[Json]) -> Json:
     ok = sum(one["ok"] for one in series)
     watch = merge_watches([result["watch"] for result in results], seconds)
     units = watch["events"] if results[0]["unit"] == "event" else ok
-    values = merge_values(series).get("values")
-    value_size = round(values["bytes"] / max(values["count"], 1)) if values else results[0]["run"]["value_size"]
+    values = merge_values(series)
+    value_size = round(values["bytes"] / max(values["count"], 1))
     return {**results[0], "seconds": seconds, "requests_per_s": ok / seconds, "series": series, "watch": watch,
-            **{name: max(result.get(name, False) for result in results)  # old generators lack some
+            **{name: max(result[name] for result in results)
                for name in ("missed_rate", "generator_busy", "generator_saturated", "partial")},
             "warnings": [f"generator {number}: {warning}" for number, result in enumerate(results, 1)
-                         for warning in result.get("warnings", [])],
+                         for warning in result["warnings"]],
             "run": {**results[0]["run"], "generators": len(results), "value_size": value_size,
                     **{name: sum(result["run"][name] for result in results) for name in ("connections", "rate")}},
             **{name: sum(result[name] for result in results) for name in ("bad", "reconnects")},

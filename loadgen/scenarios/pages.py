@@ -65,13 +65,8 @@ def left_out(run: Json) -> list[str]:
     return [] if version and tuple(map(int, version.groups())) >= (3, 5, 18) else names_in("attach")
 
 
-def has_scale_out(run: Json) -> bool:
-    """Runs saved before 0.14 hold a different experiment."""
-    return SCALE_OUT in run and "machines" in run[SCALE_OUT]["args"]
-
-
 def scale_out_fields(run: Json) -> Json:
-    return scale_out_sections.fields(run[SCALE_OUT] if has_scale_out(run) else None)
+    return scale_out_sections.fields(run.get(SCALE_OUT))
 
 
 def proxied(run: Json, name: str, value: str) -> str:
@@ -142,7 +137,7 @@ def rounds_sentence(run: Json, fleet: Json | None) -> str:
     """Says which published figures have fewer rounds than all should."""
     fewest = {"the disk writes": len(rounds_of(run, "disk-writes")),
               "the [fleet of agents](#a-fleet-of-agents)": fleet_section.rounds_of(fleet) if fleet else 0,
-              "some [scale-out](#how-it-scales) rows": run[SCALE_OUT]["args"]["rounds"] if has_scale_out(run) else 0}
+              "some [scale-out](#how-it-scales) rows": run[SCALE_OUT]["args"]["rounds"] if SCALE_OUT in run else 0}
     few = [f"{text} ({counted(count, 'round')})" for text, count in fewest.items() if 0 < count < ROUNDS_FEW]
     if run["plan"]["rounds"] < ROUNDS_FEW:
         return f"Figures are medians of {counted(run['plan']['rounds'], 'round')}."
@@ -260,7 +255,7 @@ def write_pages(run: Json, root: Path) -> None:
 def publish(run: Json, root: Path) -> bool:
     """Writes the pages and their plots. Returns False if a plot could not be drawn."""
     write_pages(run, root)
-    if not has_scale_out(run):
+    if SCALE_OUT not in run:
         return True
     benchmark.draw(run[SCALE_OUT], "proxies", root / RESULTS / scale_out_sections.PROXIES_PLOT)
     return benchmark.draw(run[SCALE_OUT], "reads", root / "docs" / "scale-out.png")

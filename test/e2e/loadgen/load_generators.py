@@ -201,8 +201,8 @@ def the_demo_load_fails_on_a_wrong_reply_and_leaves_no_keys(cluster):
 
 def percentiles_come_from_the_summed_histograms():
     def part(histogram, slowest):
-        return {"name": "put", "ok": sum(count for _, count in histogram), "errors": 1, "wrong": 0, "missing": 0,
-                "histogram_us": histogram, "latency_us": {"max": slowest}}
+        return {**dict.fromkeys(fleet.COUNTS, 0), "name": "put", "ok": sum(count for _, count in histogram),
+                "errors": 1, "values": {"count": 0}, "histogram_us": histogram, "latency_us": {"max": slowest}}
 
     merged = fleet.merge_series([part([[10, 890], [50, 90]], 50), part([[10, 10], [1007, 10]], 1003)], seconds=2)
     assert merged["latency_us"] == {"p50": 10, "p90": 10, "p99": 50, "p99_9": 1003, "max": 1003}, merged
