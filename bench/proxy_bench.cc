@@ -82,6 +82,7 @@ class MemoryBackend final : public io::Connection, public io::Transport {
     state.ready = true;
     state.leader = NodeId(1);
     state.staleness = 0;
+    state.reads_max = 256;
     const std::string bytes = replica::EncodeNodeState(state);
     io::Frame frame;
     frame.type = io::FrameType::kNodeState;

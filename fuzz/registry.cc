@@ -10,7 +10,6 @@
 
 #include "common/base/check.h"
 #include "common/base/coding.h"
-#include "common/compat/url_fragments.h"
 #include "common/mvcc/stamps/stamp_row.h"
 #include "common/mvcc/store.h"
 #include "common/replica/read_lease/prefixes.h"
@@ -205,7 +204,6 @@ class World {
         return;
       case 5:
         keeper_.Confirmed(now_);
-        keeper_.SetClusterVersion(now_, input.Flag() ? kOwnVersion : kPreviousVersion, proposals_);
         keeper_.Expire(now_, proposals_);
         COPPICE_CHECK(keeper_.NextDeadline() > 0 || !keeper_.leading());
         return Propose();
@@ -242,8 +240,7 @@ class World {
     renewer_.Received(now_, bundle);
     const RenewBundle relayed = renewer_.Take(now_);
     RenewBundle received;
-    COPPICE_CHECK(
-        DecodeRenewBundle(compat::EncodeRenewBundleFor(kPreviousVersion, relayed), received));
+    COPPICE_CHECK(DecodeRenewBundle(EncodeRenewBundle(relayed), received));
     for (const Renewal& renewal : received.renewals) COPPICE_CHECK(renewal.age >= 0);
     keeper_.Received(now_, bundle, proposals_);
     keeper_.Received(now_, received, proposals_);

@@ -59,11 +59,7 @@ Status KeptStores::Publish(std::string_view what) const {
   io::Disk& disk = *storage_.disk;
   COPPICE_RETURN_IF_ERROR(disk.SyncDirectory(staging_));
   COPPICE_RETURN_IF_ERROR(disk.SyncDirectory(data_dir_));
-  COPPICE_ASSIGN_OR_RETURN(const auto place, process::StorePlace::Load(disk, data_dir_));
-  // There is a current store only if an older release has run since the crash.
-  if (disk.List(place.path()).status().code() == StatusCode::kNotFound) {
-    COPPICE_RETURN_IF_ERROR(Discard());
-  }
+  COPPICE_RETURN_IF_ERROR(Discard());
   COPPICE_ASSIGN_OR_RETURN(const auto numbers, Numbers());
   const std::string path = fmt::format("{}/{}", root_, numbers.empty() ? 1 : numbers.back() + 1);
   COPPICE_RETURN_IF_ERROR(disk.Rename(staging_, path));

@@ -33,10 +33,9 @@ struct DataDir {
     identity.cluster_id = 7;
     return stores.Keep(identity);
   }
-  void StartOlderRelease() { ASSERT_TRUE(process::RemoveOtherStores(storage, Place()).ok()); }
   void Start() {
     ASSERT_TRUE(stores.Recover().ok());
-    StartOlderRelease();
+    ASSERT_TRUE(process::RemoveOtherStores(storage, Place()).ok());
   }
   std::vector<std::string> KeptRows() {
     std::vector<std::string> rows;
@@ -57,8 +56,8 @@ struct DataDir {
   const KeptStores stores{storage, "/d"};
 };
 
-// Stops a second switch at its n-th `operation`. The seed decides about a power loss, a second
-// crash during the recovery, and a rollback. Returns false if there are fewer such operations.
+// Stops a second switch at its n-th `operation`. The seed decides about a power loss, and a
+// second crash during the recovery. Returns false if there are fewer such operations.
 bool InterruptSwitch(Operation operation, std::uint64_t n, std::uint64_t seed) {
   SCOPED_TRACE(testing::Message() << static_cast<int>(operation) << " #" << n << " seed " << seed);
   const Status failure = MakeStatus(StatusCode::kInternal, "injected");
@@ -80,7 +79,6 @@ bool InterruptSwitch(Operation operation, std::uint64_t n, std::uint64_t seed) {
     dir.disk.Crash(rng);
   }
   dir.disk.ClearFaults();
-  if (rng.Chance(0.3)) dir.StartOlderRelease();
   dir.Start();
 
   if (!kept && dir.Read() == "second") {
@@ -104,15 +102,6 @@ TEST(KeptStores, ACrashAtAnyStepLeavesTheStoreCurrentOrKept) {
       EXPECT_GT(n, 1U);
     }
   }
-}
-
-TEST(KeptStores, RecoveryLeavesAStoreThatAnOlderReleaseHasFilled) {
-  DataDir dir;
-  dir.Write("old", "/d/kept/new");
-  dir.Write("new");
-  dir.Start();
-  EXPECT_THAT(dir.KeptRows(), ElementsAre("old"));
-  EXPECT_EQ(dir.Read(), "new");
 }
 
 TEST(KeptStores, AreListedOldestFirst) {

@@ -7,8 +7,8 @@
 
 #include "common/api/urls.h"
 #include "common/base/log.h"
-#include "common/compat/url_fragments.h"
 #include "common/process/flags/flags.h"
+#include "common/replica/replica_wire.h"
 #include "learner/alternates.h"
 
 namespace coppice::learner {
@@ -36,7 +36,7 @@ void IdentifyConfigured(const replica::Registry& registry, NodeId except,
 
 void SendRenewalsOver(io::Connection* connection, const replica::RenewBundle& renewals) {
   if (connection == nullptr || renewals.empty()) return;
-  const std::string bundle = compat::EncodeRenewBundleFor(connection->peer().version, renewals);
+  const std::string bundle = replica::EncodeRenewBundle(renewals);
   connection->Send({.type = io::FrameType::kRegistryRenew, .stream = {}, .payload = bundle});
 }
 

@@ -1,6 +1,5 @@
 #include "voter/leader_link.h"
 
-#include "common/compat/url_fragments.h"
 #include "common/replica/replica_wire.h"
 
 namespace coppice::voter {
@@ -77,8 +76,7 @@ void LeaderLink::SendReadLease(const replica::ToGrantor& message) {
 
 void LeaderLink::SendRenewals(const replica::RenewBundle& bundle) {
   if (!up()) return;
-  Send(io::FrameType::kRegistryRenew,
-       compat::EncodeRenewBundleFor(link_->connection()->peer().version, bundle));
+  Send(io::FrameType::kRegistryRenew, replica::EncodeRenewBundle(bundle));
 }
 
 }  // namespace coppice::voter

@@ -355,11 +355,6 @@ void Voter::Wire(const raft::BootState& boot, std::unique_ptr<mvcc::Store> store
   // Otherwise node::CacheSizer trims the window.
   if (!options_.flags.memory.resizable()) config.window_bytes_max = options_.raft_window_bytes;
   config.term_id_seed = runtime_.host().RandomId();
-  // Several founders derive the same cluster ID each time. Distinct terms let learners before 0.14
-  // tell the log of a recreated attached cluster from the one that they followed.
-  if (!options_.attach.endpoints.empty() && cluster_.voters.size() > 1) {
-    config.first_term = Term(static_cast<std::uint64_t>(boot_time_ / kMillisecond));
-  }
   auto raft =
       std::make_unique<raft::Core>(config, boot, Rng(rng.Next()), runtime_.core().Refresh());
   const RaftLog::Environment environment{core.turns(),   runtime_.host(), tier_->transport(),

@@ -36,7 +36,7 @@ void AddMember(HistoryGroup& group, const Sighting& node) {
   replica::AddPredecessors(group.lineage.predecessors, {node.forced_from});
   group.restored = group.restored || node.restored;
   group.has_leader = group.has_leader || node.has_leader;
-  group.auth_enabled = std::max(group.auth_enabled, node.auth_enabled);
+  group.auth_enabled = group.auth_enabled || node.auth_enabled;
   if (node.voter) group.voter = &node;
   group.members.push_back(&node);
 }

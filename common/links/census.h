@@ -2,7 +2,6 @@
 
 #include <cstddef>
 #include <cstdint>
-#include <optional>
 #include <span>
 #include <string>
 #include <vector>
@@ -29,7 +28,7 @@ struct Sighting {
   Index applied{};
   Time fresh_as_of = 0;  // it has applied what was committed by then, on our clock; 0: unknown
   replica::Lineage lineage{};
-  std::optional<bool> auth_enabled{};  // as io::Hello::auth_enabled
+  bool auth_enabled = false;  // as io::Hello::auth_enabled
 };
 
 constexpr Micros kUnservedAfter = 10 * kSecond;  // longer than an election takes
@@ -64,7 +63,7 @@ struct HistoryGroup {
   const Sighting* voter = nullptr;  // any one
   std::vector<const Sighting*> members{};
   Tally share{};
-  std::optional<bool> auth_enabled{};  // true if any member says so, because the others may lag
+  bool auth_enabled = false;  // true if any member says so, because the others may lag
 };
 
 struct Census {

@@ -145,7 +145,7 @@ Choice Adopt(const Standing& own, const Census& census, const HistoryGroup& grou
                     "stop it if it is the wrong cluster",
                     Describe({&group})));
   }
-  if (own.auth_enabled && !group.auth_enabled.value_or(true)) {
+  if (own.auth_enabled && !group.auth_enabled) {
     return Wait(
         fmt::format("{} has authentication disabled, unlike this node's cluster: restore a backup "
                     "that has the users, or run `etcdctl auth enable` at its voters. {}",

@@ -350,13 +350,11 @@ TEST(ClusterChoice, ALogMismatchCountsOnlyAgainstVotersWithoutTermIds) {
   EXPECT_EQ(Target(own, Seen("BAA")), '-');
 }
 
-TEST(ThreeUpstreams, ANodeWithAuthenticationDoesNotSwitchToAClusterThatDeniesHavingIt) {
+TEST(ThreeUpstreams, ANodeWithAuthenticationDoesNotSwitchToAClusterWithoutIt) {
   for (const std::string_view states : {"BBB", "RRR", "SSS", "F--"}) {
     Standing own = Outage(AffiliationOf('A'), 100);
     std::vector<Sighting> seen = Seen(states);
     own.auth_enabled = true;
-    EXPECT_EQ(Target(own, seen), states[0]) << "nodes that say nothing";
-    for (Sighting& node : seen) node.auth_enabled = false;
     EXPECT_EQ(Target(own, seen), '-');
     EXPECT_THAT(ChooseCluster(own, seen).advice, HasSubstr("etcdctl auth enable"));
     EXPECT_EQ(Target(Outage(AffiliationOf('A'), 100), seen), states[0]);

@@ -64,7 +64,7 @@ class Survey::Question final : private Link::Observer {
     seen_.cluster_id = hello.cluster_id;
     seen_.forced_from = hello.replaced_cluster;
     seen_.restored = hello.restored.backup != 0;
-    seen_.auth_enabled = hello.auth_enabled;
+    seen_.auth_enabled = hello.auth_enabled.value_or(false);
     seen_.node = NodeId(hello.node_id);
     seen_.voter = hello.role == NodeRole::kVoter;
     seen_.lineage = {};

@@ -24,7 +24,6 @@ struct Config {
   int appends_in_flight_max = 2;                  // unacknowledged appends per near peer (Progress)
   std::size_t uncommitted_bytes_max = 64U << 20;  // beyond it proposals are refused: Busy
   std::size_t window_bytes_max = 64U << 20;       // log kept in memory; older entries are asked for
-  Term first_term{};  // the lowest term for which a node with an empty log campaigns
   // Random for each start. It gives the IDs in this node's no-op entries (ADR 0052); 0: none.
   std::uint64_t term_id_seed = 0;
 };

@@ -89,7 +89,6 @@ class Core::Impl {
   // --- election.cc
   void BecomeFollower(Term term, NodeId leader);
   void OnElectionTime();
-  Term NextTerm() const;
   void BecomePreCandidate();
   void BecomeCandidate(bool transfer);
   void BecomeLeader();

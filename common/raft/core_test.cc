@@ -23,33 +23,6 @@ TEST_F(CoreTest, ManyProposalsAreOneAppendPerPeer) {
   }
 }
 
-TEST_F(CoreTest, AFounderCampaignsForTheFirstTerm) {
-  Config config;
-  config.first_term = Term(500);
-  Start(3, config);
-  now_ = core_->NextDeadline();
-  Step(Timer{});
-  EXPECT_EQ(core_->status().term, Term(0));
-  From(2, PreVoteReply{Term(500), true});
-  From(2, VoteReply{Term(500), true});
-  EXPECT_EQ(core_->status().role, Role::kLeader);
-  EXPECT_EQ(core_->status().term, Term(500));
-}
-
-TEST_F(CoreTest, ALateFounderFollowsALeaderBelowItsFirstTerm) {
-  Config config;
-  config.first_term = Term(500);
-  Start(3, config);
-  From(2, FromLeader(0, 0, 7, {7}));
-  EXPECT_EQ(core_->status().term, Term(7));
-  while (core_->status().role == Role::kFollower) {
-    now_ = core_->NextDeadline();
-    Step(Timer{});
-  }
-  From(3, PreVoteReply{Term(8), true});
-  EXPECT_EQ(core_->status().term, Term(8));
-}
-
 TEST_F(CoreTest, AppendsAreCutAtTheirByteLimit) {
   Config config;
   config.append_bytes_max = 1000;

@@ -103,10 +103,6 @@ void Core::Impl::OnElectionTime() {
   won ? BecomeCandidate(/*transfer=*/false) : BecomePreCandidate();
 }
 
-Term Core::Impl::NextTerm() const {
-  return log_.last_index() == Index(0) ? std::max(term_ + 1, config_.first_term) : term_ + 1;
-}
-
 void Core::Impl::BecomePreCandidate() {
   PreCandidate next;
   next.votes[config_.id] = true;
@@ -123,7 +119,7 @@ void Core::Impl::BecomePreCandidate() {
   next.election_at =
       pulse_.stopped() ? DrawRetryTime() + next.campaign.round_trip : DrawElectionTime();
   role_ = std::move(next);
-  const PreVoteRequest request{NextTerm(), log_.last_index(), log_.last_term()};
+  const PreVoteRequest request{term_ + 1, log_.last_index(), log_.last_term()};
   for (const NodeId id : VotersOf(configuration())) {
     if (id != config_.id) SendNow(id, request);
   }
@@ -139,7 +135,7 @@ void Core::Impl::BecomeCandidate(bool transfer) {
     next.round_trip = before->campaign.round_trip;
   }
   role_ = std::move(next);
-  term_ = NextTerm();
+  ++term_;
   vote_ = config_.id;
   SaveHardState();
   // Nobody may answer before our own vote is on disk: a restart could give it to another.
@@ -181,7 +177,7 @@ void Core::Impl::MeetRival(PreCandidate& state, NodeId rival, const PreVoteReque
 
 void Core::Impl::On(NodeId from, const PreVoteReply& m) {
   auto* state = std::get_if<PreCandidate>(&role_);
-  if (state == nullptr || state->yields || (m.granted && m.term != NextTerm())) return;
+  if (state == nullptr || state->yields || (m.granted && m.term != term_ + 1)) return;
   Campaign& campaign = state->campaign;
   if (campaign.answered.insert(from).second) {
     // Capped, because the first requests may have been lost.

@@ -64,8 +64,7 @@ class Reader {
     ok_ = ok_ && health.condition <= Condition::kOutOfSpace;
     if (bytes_.empty()) return;
     health.apply_max = Delay();
-    ok_ = ok_ && bytes_.size() >= compat::kHealthPadding.size();
-    if (ok_) bytes_.remove_prefix(compat::kHealthPadding.size());
+    if (bytes_ == compat::kHealthPadding) bytes_ = {};
   }
   void operator()(std::vector<EntryPtr>& entries) {
     std::uint32_t count = 0;

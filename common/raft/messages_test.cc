@@ -86,13 +86,13 @@ TEST(Messages, OnlyASlowApplyLengthensAHealthReport) {
   const std::string bytes = EncodeMessage(HealthReport{Term(8), slow});
   const std::string old = EncodeMessage(HealthReport{Term(8), {slow.condition, slow.sync_max}});
   EXPECT_EQ(old.size(), 18U);
-  EXPECT_EQ(bytes.size(), 35U);
+  EXPECT_EQ(bytes.size(), 35U) << "0.17 requires the padding";
   Message out;
   ASSERT_TRUE(DecodeMessage(bytes, out));
   EXPECT_EQ(std::get<HealthReport>(out).health, slow);
   EXPECT_FALSE(DecodeMessage(bytes.substr(0, 34), out));
-  // A voter of 0.16 may set the reserved fields.
-  ASSERT_TRUE(DecodeMessage(bytes.substr(0, 26) + std::string(9, '\1'), out));
+  out = {};
+  ASSERT_TRUE(DecodeMessage(bytes.substr(0, 26), out)) << "the padding is optional";
   EXPECT_EQ(std::get<HealthReport>(out).health, slow);
 }
 

@@ -17,7 +17,6 @@ coppice_library(replica
     tail/zone_plan.cc
     version/cluster_version.cc
     version/version_keeper.cc
-    ../compat/url_fragments.cc
     ../migration/url_fragments.cc
   DEPS base)
 target_link_libraries(replica PRIVATE coppice_control)

@@ -79,10 +79,6 @@ TermStartsPtr Extended(const TermStartsPtr& terms, const Entry& entry, Term prev
   return Merged(terms, TermStarts{start});
 }
 
-void AttachTermStarts(std::string& version_record, const TermStarts& terms) {
-  PutBytesField(version_record, VersionRecord::kTermStartsFieldNumber, EncodeTermStarts(terms));
-}
-
 bool AddPredecessors(Predecessors& known, const Predecessors& more) {
   const std::size_t before = known.size();
   for (const std::uint64_t id : more) {

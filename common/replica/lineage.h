@@ -62,9 +62,6 @@ TermStartsPtr Merged(const TermStartsPtr& terms, const TermStarts& more);
 // Adds what a committed entry tells. `previous` is the term of the entry before it.
 TermStartsPtr Extended(const TermStartsPtr& terms, const Entry& entry, Term previous);
 
-// Adds `terms` to a cluster version record, for nodes that applied them with an older release.
-void AttachTermStarts(std::string& version_record, const TermStarts& terms);
-
 // Appends those of `more` that are new, and drops the oldest beyond the limit. False: none was new.
 bool AddPredecessors(Predecessors& known, const Predecessors& more);
 // The leader replicates what it knows with each cluster version record.

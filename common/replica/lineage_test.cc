@@ -5,6 +5,7 @@
 #include <string>
 #include <vector>
 
+#include "common/base/coding.h"
 #include "common/base/rng.h"
 #include "common/replica/testing/lineages.h"
 #include "common/replica/version/cluster_version.h"
@@ -66,10 +67,10 @@ TEST(Lineage, AFullListKeepsTheOldestTerm) {
   EXPECT_FALSE(IsUnverifiable(Elected(late, 999), late));
 }
 
-TEST(Lineage, AVersionRecordSuppliesTheIdsThatANodeSkipped) {
+TEST(Lineage, AnOldVersionRecordSuppliesTheIdsThatANodeSkipped) {
   const Lineage leader = Elected(Elected({}, 1), 2);
   std::string record = EncodeClusterVersion({Term(2)});
-  AttachTermStarts(record, *leader.terms);
+  PutBytesField(record, 5, EncodeTermStarts(*leader.terms));
   const EntryPtr entry = Entry::Make(Term(2), Index(3), RecordKind::kControl, record);
   EXPECT_EQ(*Extended(Elected(Elected({}, 0), 2).terms, *entry, Term(2)), *leader.terms);
   EXPECT_EQ(Extended(leader.terms, *entry, Term(2)), leader.terms);

@@ -5,8 +5,8 @@
 #include <utility>
 
 #include "common/base/log.h"
-#include "common/compat/url_fragments.h"
 #include "common/process/flags/flags.h"
+#include "common/replica/replica_wire.h"
 
 namespace coppice::proxy {
 namespace {
@@ -58,7 +58,7 @@ void Registrar::Send() {
   if (upstream == nullptr) return;  // OnChange tells of the next one
   const replica::RenewBundle bundle = renewer_.Take(loop_.now());
   if (!bundle.empty()) {
-    const std::string bytes = compat::EncodeRenewBundleFor(upstream->peer().version, bundle);
+    const std::string bytes = replica::EncodeRenewBundle(bundle);
     io::Frame frame;
     frame.type = io::FrameType::kRegistryRenew;
     frame.payload = bytes;

@@ -37,7 +37,6 @@ enum class Health : std::uint8_t {
 struct Backend {
   static constexpr Micros kFreshFor = 3 * kSecond;           // three election timeouts
   static constexpr Micros kReportLate = 250 * kMillisecond;  // in use, it reports every 100 ms
-  static constexpr std::uint32_t kDefaultGrant = 256;        // for a release that reports none
   static constexpr std::uint32_t kLoadedPercent = 60;
 
   BackendId id = 0;
@@ -104,7 +103,7 @@ struct Backend {
     return of_costly ? std::min(state.busy, other_loop_busy) : state.busy;
   }
   bool loaded() const { return state.busy >= kLoadedPercent; }
-  std::uint32_t grant() const { return state.reads_max == 0 ? kDefaultGrant : state.reads_max; }
+  std::uint32_t grant() const { return state.reads_max; }
   bool has_room() const { return reads < grant(); }
 };
 

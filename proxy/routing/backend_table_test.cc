@@ -14,10 +14,10 @@ TEST_F(RoutingTest, HasNothingToChooseBeforeAnyoneSpoke) {
   EXPECT_EQ(ChooseForWrite(table), std::nullopt);
 }
 
-TEST_F(RoutingTest, ANodeThatDoesNotSayHowManyReadsItTakesGets256) {
+TEST_F(RoutingTest, ANodeTakesAsManyReadsAsItReports) {
   const BackendId learner = Learner(9);
   NodeState state = State(learner);
-  state.reads_max = 0;
+  state.reads_max = 256;
   Say(learner, state);
   table[learner].reads = 255;
   EXPECT_TRUE(table[learner].has_room());

@@ -38,6 +38,7 @@ class FakeBackend final : public api::Node {
     state.ready = true;
     state.term = Term(3);
     state.revision = 10;
+    state.reads_max = 256;
     state.staleness = 5 * kMillisecond;
     io::TransportOptions options;
     options.hello.cluster_id = cluster_id;

@@ -36,6 +36,7 @@ class TimedNode final : public api::Node {
     state.ready = true;
     state.leader = NodeId(1);
     state.term = Term(3);
+    state.reads_max = 256;
     state.staleness = 5 * kMillisecond;
     host.hello.cluster_id = 77;
     host.hello.node_id = id;

@@ -8,6 +8,7 @@
 
 #include "common/base/check.h"
 #include "common/io/transport/frame_writer.h"
+#include "common/io/transport/peer_gate.h"
 #include "common/replica/replica_wire.h"
 
 namespace coppice::sim {
@@ -298,6 +299,7 @@ class SimConnection final : public io::Connection,
   }
   void SendHello() {
     io::Hello hello = options_.hello;
+    if (options_.gate != nullptr) hello.auth_enabled = options_.gate->auth_enabled();
     hello.connection_class = class_;
     std::string bytes;
     io::PutHello(bytes, hello);

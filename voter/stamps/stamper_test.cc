@@ -87,9 +87,9 @@ TEST(VoterClocks, AFirstEchoThatWasHeldUpDoesNotAdvanceAClock) {
   EXPECT_EQ(MedianOf(own, 3 * kSecond, kTrueWall + kYear)->wall, kTrueWall);
 }
 
-TEST(VoterClocks, TakesTheShorterFrameOfThePreviousRelease) {
+TEST(VoterClocks, UsesTheRoundTripOfTcpUntilFramesEcho) {
   VoterClocks clocks;
-  clocks.Received(kSecond, NodeId(2), clocks.Encode(1, kTrueWall, NodeId(1)).substr(0, 8), 100);
+  clocks.Received(kSecond, NodeId(2), clocks.Encode(1, kTrueWall, NodeId(1)), 100);
   EXPECT_EQ(MedianOf(clocks, kSecond, kTrueWall + kYear)->wall, kTrueWall + 50);
 }
 

@@ -38,9 +38,9 @@ void VoterClocks::Received(Time now, NodeId peer, std::string_view payload, Micr
   Micros wall = 0;
   Time sent_at = 0;
   Time echo = 0;
-  if (!reader.Fixed(wall)) return;
+  if (!reader.Fixed(wall) || !reader.Fixed(sent_at) || !reader.Fixed(echo)) return;
   Path& path = paths_[peer];
-  if (reader.Fixed(sent_at) && reader.Fixed(echo) && sent_at >= 0 && sent_at < INT64_MAX / 2) {
+  if (sent_at >= 0 && sent_at < INT64_MAX / 2) {
     path.sent_at = sent_at;
     path.received_at = now;
     if (echo > 0 && now - echo <= kReadingLife) {

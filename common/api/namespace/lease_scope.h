@@ -19,9 +19,6 @@ namespace coppice::api {
 //                           root asks.
 //   LeaseTimeToLiveRequest  A namespace. The response may leave out all keys but one outside it.
 //   LeaseLeasesRequest      A namespace. The response lists only its leases, unless root asks.
-//   LeaseLeasesResponse     1, directly after the header, if the request's field was understood.
-//
-// A node that does not know the field ignores it.
 constexpr std::uint32_t kLeaseScopeField = 1000;
 
 // Appends the field to a request that attaches a key to a lease, or renews or revokes one. Does

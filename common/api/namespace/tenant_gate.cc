@@ -11,6 +11,7 @@
 #include "common/api/wire/parse.h"
 #include "common/auth/change.h"
 #include "common/base/coding.h"
+#include "common/compat/previous_release.h"
 #include "coppice.pb.h"
 #include "etcd/rpc.pb.h"
 
@@ -60,13 +61,10 @@ void ReplyWithScopedLeases(std::string_view list, const Served& served,
   WireField field;
   reader.Next(field);
   const std::string_view header = list.substr(0, list.size() - reader.left());
-  if (!reader.Next(field) || field.number != kLeaseScopeField) {
-    return replier->Fail(
-        MakeStatus(StatusCode::kFailedPrecondition,
-                   "coppice: the leader's release cannot list the leases of a "
-                   "namespace; upgrade the voters, or use a listener without one"));
-  }
-  const std::string_view pieces[] = {header, list.substr(list.size() - reader.left())};
+  std::string_view leases = list.substr(header.size());
+  if (leases.starts_with(compat::kLeaseScopeAck))
+    leases.remove_prefix(compat::kLeaseScopeAck.size());
+  const std::string_view pieces[] = {header, leases};
   replier->Ok(pieces, served);
 }
 
@@ -154,9 +152,9 @@ void TenantGate::Serve(const Request& request, std::unique_ptr<Replier> replier)
   }
 }
 
-// A revocation deletes keys, so it does not rely on the leader's own check alone: an older leader
-// has none, and an attached one has only a copy of the keys. The question is the cluster's own,
-// because a user may revoke a lease whose keys it cannot read.
+// A revocation deletes keys, so it does not rely on the leader's own check alone: an attached
+// leader has only a copy of the keys. The question is the cluster's own, because a user may revoke
+// a lease whose keys it cannot read.
 void TenantGate::Revoke(const Request& request, std::unique_ptr<Replier> replier) {
   if (IsLoggedInWith(Clearance::kRoot, request)) return node_.Serve(request, std::move(replier));
   etcdserverpb::LeaseRevokeRequest revoke;

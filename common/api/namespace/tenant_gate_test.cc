@@ -146,14 +146,13 @@ TEST_F(TenantGateTest, AnAnswerAfterTheGateIsGoneStartsNothing) {
   EXPECT_EQ(methods_.size(), 1U);
 }
 
-TEST_F(TenantGateTest, AListFromANodeThatIgnoredTheNamespaceIsWithheld) {
+TEST_F(TenantGateTest, AListIsServedWithOrWithoutTheAcknowledgement) {
   const std::string header = "\x0a\x02\x18\x05";
   const std::string leases = "\x12\x02\x08\x07";
-  const Client& withheld = Send(Method::kLeaseLeases);
+  const Client& plain = Send(Method::kLeaseLeases);
   EXPECT_EQ(BytesFieldOf(last_.bytes, kLeaseScopeField), "a/");
   Answer(header + leases);
-  EXPECT_THAT(std::string(MessageOf(withheld.status)), HasSubstr("upgrade the voters"));
-  EXPECT_EQ(withheld.response, "");
+  EXPECT_EQ(plain.response, header + leases);
 
   const Client& served = Send(Method::kLeaseLeases);
   std::string scoped = header;

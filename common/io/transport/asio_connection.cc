@@ -93,10 +93,8 @@ void AsioConnection::Start(ConnectionHandler& handler, bool aligned) {
   state_ = State::kOpen;
   stream_.SetPriority(Priority::kPeer);
   handler_ = &handler;
-  if ((options_.hello.features & peer_.features & kFeaturePings) != 0) {
-    liveness_.emplace(options_.liveness_tick, loop_.now(), aligned ? 0 : loop_.now());
-    AwaitTick();
-  }
+  liveness_.emplace(options_.liveness_tick, loop_.now(), aligned ? 0 : loop_.now());
+  AwaitTick();
   handler.OnOpen(*this);
   // The stream may hold what the kernel refused on its last loop.
   loop_.Wake(*this, Loop::Phase::kFlush);

@@ -112,7 +112,7 @@ class AsioConnection final : public Connection,
                       options_.send_stage};
   bool read_waits_ = false;    // for the end of a lent write
   Time writable_at_ = kNever;  // wake time of the turn in which the handler last heard OnWritable
-  std::optional<Liveness> liveness_;  // while open, with a peer that pings
+  std::optional<Liveness> liveness_;  // while open
   Loop::TimerId tick_timer_ = 0;
 };
 

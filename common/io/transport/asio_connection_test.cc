@@ -32,7 +32,7 @@ struct Quiet final : ConnectionHandler {
 
 // A connection over one end of a socket pair; the test holds the other.
 struct AsioConnectionTest : ::testing::Test {
-  explicit AsioConnectionTest(Micros liveness_tick = kSecond, std::uint32_t features = 0) {
+  explicit AsioConnectionTest(Micros liveness_tick = 60 * kSecond) {
     options.liveness_tick = liveness_tick;
     int fds[2];
     EXPECT_EQ(socketpair(AF_UNIX, SOCK_STREAM | SOCK_NONBLOCK, 0, fds), 0);
@@ -42,7 +42,7 @@ struct AsioConnectionTest : ::testing::Test {
     connection =
         std::make_shared<AsioConnection>(loop, Stream(mine), options, AsioConnection::Events{});
     Hello peer;
-    peer.features = features;
+    peer.features = 0;  // pings depend on no bit
     connection->BeginAdopted(peer);
     connection->Start(handler);
   }
@@ -125,12 +125,11 @@ TEST(AdoptedConnection, SendsWhatItsStreamCouldNotOnItsLastLoop) {
 
   Quiet handler;
   handler.loop = &loop;
-  const TransportOptions options;
+  TransportOptions options;
+  options.liveness_tick = 60 * kSecond;
   const auto connection = std::make_shared<AsioConnection>(loop, acceptor->stream.Detach(), options,
                                                            AsioConnection::Events{});
-  Hello peer;
-  peer.features = 0;
-  connection->BeginAdopted(peer);
+  connection->BeginAdopted(Hello());
   connection->Start(handler);
   loop.RunAt(loop.now() + 10 * kSecond, [&] { loop.Stop(); });
   loop.Run();
@@ -140,7 +139,7 @@ TEST(AdoptedConnection, SendsWhatItsStreamCouldNotOnItsLastLoop) {
 constexpr Micros kTick = 10 * kMillisecond;
 
 struct PingingPeer : AsioConnectionTest {
-  PingingPeer() : AsioConnectionTest(kTick, kFeaturePings) {}
+  PingingPeer() : AsioConnectionTest(kTick) {}
 
   // What the far end gets, until `done` or 10 s have passed.
   std::string ReadFarUntil(const std::function<bool(const std::string&)>& done) {
@@ -210,19 +209,6 @@ TEST_F(PingingPeer, IsKeptWhileItPingsAndItsPingsAreNotPassedOn) {
   EXPECT_EQ(pings, 200);
   EXPECT_EQ(handler.closed, 0);
   EXPECT_EQ(handler.frames, 0);
-}
-
-// One of a release that does not know pings, and may have nothing to say for long.
-struct OldPeer : AsioConnectionTest {
-  OldPeer() : AsioConnectionTest(kMillisecond, 0) {}
-};
-
-TEST_F(OldPeer, IsNeitherPingedNorGivenUp) {
-  loop.RunAt(loop.now() + 50 * kMillisecond, [this] { loop.Stop(); });
-  loop.Run();
-  char byte = 0;
-  EXPECT_LT(read(far, &byte, 1), 0);
-  EXPECT_EQ(handler.closed, 0);
 }
 
 }  // namespace

@@ -7,6 +7,7 @@
 
 #include "common/base/node_role.h"
 #include "common/base/version.h"
+#include "common/compat/previous_release.h"
 #include "common/io/transport/restored_state.h"
 
 namespace coppice::io {
@@ -15,9 +16,7 @@ namespace coppice::io {
 // another.
 enum class ConnectionClass : std::uint8_t { kRaft = 1, kTail = 2, kRequest = 3, kSnapshot = 4 };
 
-// What a process can do besides, a bit each. kFeaturePings: pings when it has nothing to say, so
-// that it may be given up when it is silent, and understands pings.
-constexpr std::uint32_t kFeaturePings = 1;
+// The bits of Hello::features.
 constexpr std::uint32_t kFeatureSecret = 4;   // The sender has a peer secret.
 constexpr std::uint32_t kFeatureLineage = 8;  // The sender takes part in kLineage frames.
 
@@ -36,7 +35,7 @@ constexpr std::string_view kUnverifiedPeerRemedy =
 struct Hello {
   std::uint16_t protocol_min = 1;
   std::uint16_t protocol_max = 1;
-  std::uint32_t features = kFeaturePings;
+  std::uint32_t features = compat::kFeaturePings;
   std::uint64_t cluster_id = 0;  // 0: not known yet (a learner or proxy that has never connected)
   std::uint64_t node_id = 0;
   std::uint64_t boot_nonce = 0;  // drawn anew at each start of the process

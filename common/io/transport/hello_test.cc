@@ -31,6 +31,7 @@ TEST(Hello, RoundTripsAndIgnoresWhatANewerPeerAppends) {
   EXPECT_EQ(read.proof, "proof");
   EXPECT_EQ(read.replaced_cluster, 6U);
   EXPECT_EQ(read.version, kOwnVersion);
+  EXPECT_EQ(read.features, 1U) << "0.17 pings only a peer that has this bit";
   EXPECT_EQ(read.refusal, PeerRefusal::kNone);
   EXPECT_EQ(read.auth_enabled, false);
   // An empty restored state precedes the options. A Hello may also end before both.

@@ -87,7 +87,7 @@ struct TransportOptions {
   bool dials_plain = false;    // outgoing connections do not get the filter
   bool peers_are_certified = false;  // the filter admits only nodes of the cluster
   // A ping leaves where nothing else did for so long; a peer that is silent five times as long is
-  // given up. Over TCP, if both ends can (kFeaturePings).
+  // given up. Only over TCP.
   Micros liveness_tick = kSecond;
   ListenOptions listen = {};
   std::shared_ptr<PeerGate> gate = nullptr;  // null: authentication refuses no peer

@@ -4,6 +4,8 @@
 #include <iterator>
 #include <utility>
 
+#include "common/replica/lineage.h"
+
 namespace coppice::node {
 namespace {
 
@@ -56,8 +58,7 @@ void Enrollment::Step(Time now, const Log& log, Log::Input& to_log) {
 }
 
 void Enrollment::StepVersion(Time now, const Facts& facts, Term applied_term,
-                             const replica::TermStarts& terms, const links::OwnLineage& lineage,
-                             Log::Input& to_log) {
+                             const links::OwnLineage& lineage, Log::Input& to_log) {
   keeper_.SetMembership(facts.membership);
   while (!unlisted_.empty() && unlisted_.front()->to <= facts.registry_version) {
     for (const NodeId id : unlisted_.front()->nodes) {
@@ -66,15 +67,10 @@ void Enrollment::StepVersion(Time now, const Facts& facts, Term applied_term,
     unlisted_.pop_front();
   }
   if (!versions_ || versions_->term() != applied_term || facts.members == nullptr) return;
-  // The records precede a downgrade in the log, so it is complete when its request returns.
-  keeper_.SetClusterVersion(now, versions_->Lowest(facts.cluster_version), to_log.registry);
   auto proposal = versions_->Step(now, *facts.version, *facts.members);
   if (!proposal) return;
-  // Each upgrade of a voter or learner causes a complete record, from which it learns the IDs that
-  // it has skipped.
-  if (proposal->complete) replica::AttachTermStarts(proposal->payload, terms);
-  replica::AttachPredecessors(proposal->payload, lineage.Get().predecessors);
-  to_log.registry.push_back(std::move(proposal->payload));
+  replica::AttachPredecessors(*proposal, lineage.Get().predecessors);
+  to_log.registry.push_back(std::move(*proposal));
 }
 
 void Enrollment::Applied(const Entry& last, const replica::RegistryChangesPtr& changes) {

@@ -9,7 +9,6 @@
 #include "common/base/time.h"
 #include "common/links/own_lineage.h"
 #include "common/node/core/log.h"
-#include "common/replica/lineage.h"
 #include "common/replica/registry/registry_keeper.h"
 #include "common/replica/version/version_keeper.h"
 
@@ -32,8 +31,7 @@ class Enrollment {
   void Step(Time now, const Log& log, Log::Input& to_log);
   // Follows Step. `applied_term` is the term of the last entry that `facts` reflect.
   void StepVersion(Time now, const Facts& facts, Term applied_term,
-                   const replica::TermStarts& terms, const links::OwnLineage& lineage,
-                   Log::Input& to_log);
+                   const links::OwnLineage& lineage, Log::Input& to_log);
   // A batch that ends with `last` has been applied. `changes` is null if the registry is the same.
   void Applied(const Entry& last, const replica::RegistryChangesPtr& changes);
   // The registry, the members or the cluster version record have changed.

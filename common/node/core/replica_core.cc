@@ -293,8 +293,7 @@ bool ReplicaCore::HasWork() const {
 
 void ReplicaCore::StepLog(Time now) {
   enrollment_.Step(now, *log_, to_log_);
-  enrollment_.StepVersion(now, board_.facts(), published_term_, *machine_.terms(), lineage_,
-                          to_log_);
+  enrollment_.StepVersion(now, board_.facts(), published_term_, lineage_, to_log_);
   StepLessor(now);
   StepSessions(now);
   status_.TellLag(log_->standing(), to_log_);

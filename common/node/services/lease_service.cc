@@ -12,6 +12,7 @@
 #include "common/api/wire/parse.h"
 #include "common/base/coding.h"
 #include "common/base/mutant.h"
+#include "common/compat/previous_release.h"
 #include "common/mvcc/leases.h"
 #include "common/node/services/response.h"
 
@@ -288,7 +289,7 @@ void LeaseService::Leases(const api::Request& request, std::unique_ptr<api::Repl
                      mvcc::Effort& effort, std::string& response) {
       const auth::Access access = auth::Access::Of(view.rules.get(), actor);
       api::EncodeHeaderOnly(header, response);
-      PutIntField(response, api::kLeaseScopeField, scope.empty() ? 0 : 1);
+      if (!scope.empty()) response += compat::kLeaseScopeAck;
       return limited ? ListInside(scope, view, access, effort, response)
                      : ListAll(view, access, effort, response);
     };
@@ -312,9 +313,9 @@ void LeaseService::ListEtcds(const api::Request& request, std::unique_ptr<api::R
     if (refusal != mvcc::Error::kNone) return state_.Refuse(refusal, request, *to);
     api::ResponseHeader header;
     const std::size_t header_size = api::ReadResponseHeader(request.method, response, header);
-    std::string scoped;
-    PutIntField(scoped, api::kLeaseScopeField, api::LeaseScopeOf(request.bytes).empty() ? 0 : 1);
-    const std::string_view pieces[] = {response.substr(0, header_size), scoped,
+    const std::string_view ack =
+        api::LeaseScopeOf(request.bytes).empty() ? std::string_view() : compat::kLeaseScopeAck;
+    const std::string_view pieces[] = {response.substr(0, header_size), ack,
                                        response.substr(header_size)};
     to->Ok(pieces, ServedBy(*state_.facts()));
   };

@@ -11,7 +11,7 @@ namespace coppice::node {
 namespace {
 
 constexpr int kWritingMax = 4;             // parts in memory; the others wait while one is synced
-constexpr Micros kPauseMax = 2 * kSecond;  // older sources forget a node that is silent for 5 s
+constexpr Micros kPauseMax = 2 * kSecond;  // a source may drop a node that is silent for 5 s
 constexpr Micros kMadeUpMax = 100 * kMillisecond;  // of time that was lost, such as to a sync
 
 static_assert(FetchDepth::kPartsMax <= StateQuestion::kSkipMax);
@@ -149,7 +149,7 @@ void StateFetcher::Refuse(Status why) {
 bool StateFetcher::MayAsk() const {
   const Transfer& t = transfer_;
   if (t.refusal || t.paused_until || !source_->up() || t.head.last) return false;
-  const std::size_t depth = t.next.snapshot != 0 && t.head.skips ? t.depth.parts() : 1;
+  const std::size_t depth = t.next.snapshot != 0 && t.bytes > 0 ? t.depth.parts() : 1;
   const std::size_t held = source_->asked() + static_cast<std::size_t>(t.writing);
   return source_->asked() < depth && held < depth + kWritingMax - 1;
 }
@@ -204,7 +204,7 @@ void StateFetcher::TakePart(Time asked_at, StatePart part) {
 
 void StateFetcher::Advance(const StatePart& part) {
   Transfer& t = transfer_;
-  t.head = {part.snapshot, part.applied, part.term, part.last, {}, part.skips, part.history_bytes};
+  t.head = {part.snapshot, part.applied, part.term, part.last, {}, false, part.history_bytes};
   t.next.snapshot = part.snapshot;
   if (t.bytes == 0) {
     t.files = part.chunk.has_value();

@@ -4,6 +4,7 @@
 #include <cctype>
 
 #include "common/base/coding.h"
+#include "common/compat/previous_release.h"
 
 namespace coppice::node {
 namespace {
@@ -11,7 +12,6 @@ namespace {
 using Family = mvcc::KvEngine::Family;
 
 constexpr std::uint64_t kPartIsLast = 1;
-constexpr std::uint64_t kSenderSkips = 2;
 constexpr std::uint64_t kPartHasHistoryBytes = 4;
 constexpr std::uint64_t kPartHasChunk = 8;
 constexpr std::uint64_t kSnapshotFilesMax = 1U << 20;
@@ -90,7 +90,7 @@ void BeginStatePart(const StatePart& part, std::string& out) {
   PutVarint(out, part.snapshot);
   PutVarint(out, part.applied.value());
   PutVarint(out, part.term.value());
-  PutVarint(out, (part.last ? kPartIsLast : 0) | (part.skips ? kSenderSkips : 0) |
+  PutVarint(out, (part.last ? kPartIsLast : 0) | (part.skips ? compat::kSenderSkips : 0) |
                      (part.history_bytes != 0 ? kPartHasHistoryBytes : 0) |
                      (part.chunk ? kPartHasChunk : 0));
   if (part.history_bytes != 0) PutVarint(out, part.history_bytes);
@@ -121,7 +121,6 @@ bool DecodeStatePart(std::string_view bytes, StatePart& part) {
   part.applied = Index(applied);
   part.term = Term(term);
   part.last = (flags & kPartIsLast) != 0;
-  part.skips = (flags & kSenderSkips) != 0;
   if ((flags & kPartHasHistoryBytes) != 0 && !reader.Varint(part.history_bytes)) return false;
   if ((flags & kPartHasChunk) != 0) {
     part.chunk = StatePart::Chunk{};

@@ -21,7 +21,7 @@ struct StateQuestion {
   mvcc::KvEngine::Family family = mvcc::KvEngine::Family::kMeta;
   std::string from;  // the first row that is wanted, or what comes after it
   // How many parts after `from` to pass over, because they are requested already. It is more than 0
-  // only after a part with `skips`.
+  // only after a part with data.
   std::size_t skip = 0;
   // The sender refuses a new snapshot whose index is larger; 0: no limit.
   std::uint64_t index_bytes_max = 0;
@@ -41,7 +41,7 @@ struct StatePart {
   Term term;                   // which has this term
   bool last = false;
   std::vector<mvcc::KvEngine::Write> rows;
-  bool skips = false;               // false in the empty part that precedes files
+  bool skips = false;               // only sent (common/compat); false in a part without data
   std::uint64_t history_bytes = 0;  // of the store, for estimates; 0: unknown
   struct Chunk {
     std::uint64_t offset = 0;                   // in all files together

@@ -7,6 +7,12 @@ namespace {
 
 using Family = mvcc::KvEngine::Family;
 
+TEST(StateRows, APartHasTheFlagThatThePreviousReleaseNeedsForPipelining) {
+  std::string bytes;
+  BeginStatePart({7, Index(8), Term(9), false, {}, /*skips=*/true}, bytes);
+  EXPECT_EQ(bytes, "\7\10\11\2");
+}
+
 TEST(StateRows, PartsComeBackAsTheyWere) {
   StatePart part{7, Index(1000), Term(3), true, {}};
   std::string bytes;

@@ -9,7 +9,6 @@
 #include "common/base/log.h"
 #include "common/base/stray_text.h"
 #include "common/base/version.h"
-#include "common/compat/previous_release.h"
 #include "common/io/settings_file.h"
 #include "common/process/flags/auth_flags.h"
 #include "common/process/flags/flag_values.h"
@@ -414,7 +413,6 @@ Status OpenTls(CommonFlags& flags, const std::vector<api::Url>& peers) {
 io::TransportOptions PeerTransport(const CommonFlags& flags, const io::Hello& hello) {
   io::TransportOptions options;
   options.hello = hello;
-  options.hello.features |= compat::kFeatureFigures;
   options.peer_secret = flags.peer_secret;
   options.second_peer_secret = flags.second_peer_secret;
   options.peer_secret_optional = flags.peer_secret_optional;

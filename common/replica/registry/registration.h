@@ -39,7 +39,7 @@ struct Registration {
   std::vector<ListenerDefault> read_defaults{};
   std::vector<NamespaceUrl> namespace_urls{};
   // The three members above as text, which follows the metrics URL in the encoding. It is empty
-  // unless an earlier release wrote the record, or may have to read it (common/compat).
+  // unless an earlier release wrote the record (common/migration).
   std::string url_fragments{};
 
   auto basics() const {

@@ -347,7 +347,7 @@ Registry::Outcome Registry::PlanJoin(Index index, const RegistryJoin& join,
   if (std::string why = WhyRefused(r); !why.empty()) return {false, std::move(why)};
   const Node* const known = Find(r.id);
   if (known != nullptr && known->registration == r) return {};
-  // An earlier release that replays this entry sees no change, and must agree on a later expiry.
+  // Expiries in existing logs name the version that such an entry leaves unchanged.
   if (known != nullptr && migration::EqualInOldFields(known->registration, r)) {
     index = Index(known->version);
   }

@@ -68,19 +68,17 @@ struct Node {
   }
   NodeState Status() const {
     NodeState state = StatusAt(feed.version());
-    if (old) return state;
     state.registry_sent = feed.sent_version();
     state.proxies = registry.proxies();
     return state;
   }
   void Take(const RegistryFollower::Ask& ask, Messages& out) {
     if (ask.follow.end) return feed.Leave(ask.connection);
-    if (old || !ask.follow.partial) return feed.Follow(ask.connection, ask.follow.version, out);
+    if (!ask.follow.partial) return feed.Follow(ask.connection, ask.follow.version, out);
     feed.FollowPartially(ask.connection, ask.follow.version, {NodeId(kSelf), ask.follow.name}, out);
   }
   Registry registry;
   RegistryFeed feed;
-  bool old = false;  // a release that knows no partial copies
 };
 
 std::size_t BytesOf(const Messages& messages) {
@@ -355,7 +353,6 @@ class FollowedCluster {
  public:
   explicit FollowedCluster(std::uint64_t seed) : rng_(seed), copy_(Rng(seed + 1), seed % 8) {
     copy_.SetOwnName("n30");
-    nodes_[2].old = seed % 3 == 0;
     for (std::size_t i = 0; i < nodes_.size(); ++i) Connect(i);
   }
 

@@ -5,10 +5,6 @@
 #include <algorithm>
 #include <utility>
 
-#include "common/compat/previous_release.h"
-#include "common/compat/url_fragments.h"
-#include "common/migration/url_fragments.h"
-
 namespace coppice::replica {
 namespace {
 
@@ -22,8 +18,6 @@ constexpr Micros kConfirmedFor = 1500 * kMillisecond;
 constexpr int kRenewalsPerTtl = 4;
 constexpr std::size_t kBundleNodesMax = 4096;
 constexpr std::size_t kBundleNamespaceUrlsMax = 32768;  // a join that is dropped is sent again
-// In the records that are converted at a time. Applying them delays writes on every node.
-constexpr std::size_t kConvertedUrlsMax = 32768;
 
 // A node counts as stopped once it has missed two heartbeats, allowing for their relays.
 Micros SilenceOfStopped(const Registration& node) {
@@ -34,13 +28,8 @@ Micros SilenceOfStopped(const Registration& node) {
 // addresses show that only in a cluster on one host.
 bool TakesOverAddresses(const Registry& registry, const Registration& join,
                         const Registration& holder) {
-  // A record that has passed through an earlier release has only the first namespaced URLs.
-  const auto& [a, b] = std::tie(join.namespace_urls, holder.namespace_urls);
-  const auto ends = std::ranges::mismatch(a, b);
-  const bool same_namespaces =
-      a.empty() == b.empty() && (ends.in1 == a.end() || ends.in2 == b.end());
   if (join.client_urls != holder.client_urls || join.peer_urls != holder.peer_urls ||
-      join.metrics_url != holder.metrics_url || !same_namespaces) {
+      join.metrics_url != holder.metrics_url || join.namespace_urls != holder.namespace_urls) {
     return false;
   }
   const auto is_local = [](const auto& node) { return HasOnlyLocalUrls(node.second.registration); };
@@ -78,8 +67,7 @@ void RegistryKeeper::StepDown() {
   heard_.clear();
   proposed_.clear();
   expiring_.clear();
-  expire_at_ = convert_at_ = 0;
-  version_ = kPreviousVersion;
+  expire_at_ = 0;
 }
 
 void RegistryKeeper::Received(Time now, const RenewBundle& bundle,
@@ -99,35 +87,14 @@ void RegistryKeeper::Received(Time now, const RenewBundle& bundle,
   }
 }
 
-void RegistryKeeper::ProposeJoin(Time now, Registration join, std::vector<std::string>& propose) {
-  join.url_fragments = compat::UrlFragmentsFor(version_, join);
-  if (const Registry::Node* node = registry_.Find(join.id)) {
-    // The replicas of both releases must agree on whether an entry changes the registry.
-    const bool same = compat::NeedsUrlFragments(version_)
-                          ? migration::EqualInOldFields(node->registration, join)
-                          : node->registration == join;
-    if (same) return;
-  }
+void RegistryKeeper::ProposeJoin(Time now, const Registration& join,
+                                 std::vector<std::string>& propose) {
+  const Registry::Node* const node = registry_.Find(join.id);
+  if (node != nullptr && node->registration == join) return;
   Proposed& proposed = proposed_[join.id];
   if (proposed.registration == join && now < proposed.retry_at) return;
   propose.push_back(EncodeRegistryChange(RegistryJoin{join}));
-  proposed = {std::move(join), now + kProposeAgain};
-}
-
-// If this overwrites a join that is not yet applied, its node sends that again.
-void RegistryKeeper::SetClusterVersion(Time now, MinorVersion version,
-                                       std::vector<std::string>& propose) {
-  if (!leading_ || (std::exchange(version_, version) == version && now < convert_at_)) return;
-  convert_at_ = now + kExpireInterval;
-  std::size_t urls = 0;
-  for (const auto& [id, node] : registry_.nodes()) {
-    const Registration& record = node.registration;
-    if (record.url_fragments == compat::UrlFragmentsFor(version, record)) continue;
-    urls += record.namespace_urls.size();
-    if (urls <= kConvertedUrlsMax || record.namespace_urls.empty()) {
-      ProposeJoin(now, record, propose);
-    }
-  }
+  proposed = {join, now + kProposeAgain};
 }
 
 // Voters are exempt: the membership decides who they are.
@@ -212,7 +179,7 @@ void RegistryRenewer::Received(Time now, const RenewBundle& bundle) {
 bool RegistryRenewer::Registered() const {
   const Registry::Node* node = registry_.Find(own_.id);
   if (node == nullptr) return false;
-  const Registration& record = node->registration;  // the leader decides on its url_fragments
+  const Registration& record = node->registration;  // its url_fragments do not count
   return record.basics() == own_.basics() && record.zone == own_.zone &&
          record.read_defaults == own_.read_defaults && record.namespace_urls == own_.namespace_urls;
 }

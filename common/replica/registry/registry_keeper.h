@@ -39,9 +39,6 @@ class RegistryKeeper {
   // Looks at most twice a second, however often it is called: there may be thousands of nodes.
   void Expire(Time now, std::vector<std::string>& propose);
   Time NextDeadline() const;
-  // Has the records logged in the form that `version` reads, also those of silent nodes. The
-  // registry must reflect every entry of earlier terms.
-  void SetClusterVersion(Time now, MinorVersion version, std::vector<std::string>& propose);
 
   bool leading() const { return leading_; }
 
@@ -50,7 +47,7 @@ class RegistryKeeper {
     Registration registration;
     Time retry_at = 0;
   };
-  void ProposeJoin(Time now, Registration join, std::vector<std::string>& propose);
+  void ProposeJoin(Time now, const Registration& join, std::vector<std::string>& propose);
   Time Deadline(NodeId id, const Registry::Node& node) const;
   Time LastHeard(NodeId id) const;
   Time CountedUntil(Time now) const;
@@ -66,8 +63,6 @@ class RegistryKeeper {
   std::map<NodeId, Proposed> proposed_;  // joins on their way, not to be proposed twice
   std::map<NodeId, Time> expiring_;      // expiries on their way: when to propose anew
   Time expire_at_ = 0;                   // when to look for silent ones again
-  MinorVersion version_ = kPreviousVersion;
-  Time convert_at_ = 0;  // when to look for records of another form again
 };
 
 // A registering node's part: what it and all below it send towards the leader, in bundles.

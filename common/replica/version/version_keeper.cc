@@ -121,8 +121,8 @@ ClusterVersion VersionKeeper::Complete(ClusterVersion record, const VersionDelta
   return record;
 }
 
-std::optional<VersionKeeper::Proposal> VersionKeeper::Step(Time now, const ClusterVersion& applied,
-                                                           Members members) {
+std::optional<std::string> VersionKeeper::Step(Time now, const ClusterVersion& applied,
+                                               Members members) {
   if (now < NextDeadline()) return std::nullopt;
   const VersionDelta delta = Compare(now, applied, members);
   const bool complete = NeedsComplete(applied, delta);
@@ -139,7 +139,7 @@ std::optional<VersionKeeper::Proposal> VersionKeeper::Step(Time now, const Clust
   proposed_ = payload;
   proposed_at_ = now;
   due_ = now + kRecordRetry;
-  return Proposal{std::move(payload), complete};
+  return payload;
 }
 
 }  // namespace coppice::replica

@@ -25,10 +25,6 @@ namespace coppice::replica {
 // Pure. Thread: the core loop's.
 class VersionKeeper {
  public:
-  struct Proposal {
-    std::string payload;  // of a kControl entry
-    bool complete = false;
-  };
   using Members = std::span<const Registration>;  // sorted by ID
 
   VersionKeeper(NodeId self, Term term) : self_(self), term_(term) {}
@@ -45,16 +41,12 @@ class VersionKeeper {
   // The storage version may have risen.
   void Changed() { due_ = 0; }
 
-  // Returns an entry to propose if the record is out of date. `applied` must include every entry
-  // of earlier terms.
-  std::optional<Proposal> Step(Time now, const ClusterVersion& applied, Members members);
+  // Returns the payload of a kControl entry to propose if the record is out of date. `applied` must
+  // include every entry of earlier terms.
+  std::optional<std::string> Step(Time now, const ClusterVersion& applied, Members members);
   Time NextDeadline() const;
 
   Term term() const { return term_; }
-  // The cluster version, counting a downgrade that is not yet applied.
-  MinorVersion Lowest(MinorVersion applied) const {
-    return downgrade_.value_or(0) != 0 ? *downgrade_ : applied;
-  }
 
  private:
   struct Report {

@@ -2,6 +2,7 @@
 
 #include <gtest/gtest.h>
 
+#include "common/base/control_entry.h"
 #include "common/mvcc/store.h"
 #include "common/replica/registry/registry_keeper.h"
 #include "common/replica/replica_wire.h"
@@ -43,15 +44,16 @@ class VersionKeeperTest : public testing::Test {
     if (proposal && commit) Commit(last);
     return proposal.has_value();
   }
-  void Commit(const VersionKeeper::Proposal& proposal) {
+  void Commit(const std::string& proposal) {
     VersionDelta delta;
     ClusterVersion record;
-    EXPECT_EQ(DecodeClusterVersion(proposal.payload, record), proposal.complete);
-    EXPECT_NE(DecodeVersionDelta(proposal.payload, delta), proposal.complete);
-    if (proposal.complete) applied = record;
+    const bool complete = DecodeClusterVersion(proposal, record);
+    EXPECT_NE(DecodeVersionDelta(proposal, delta), complete);
+    if (complete) applied = record;
     for (const auto& [id, node] : delta) applied.Set(id, node);
-    keeper.Applied(proposal.payload);
+    keeper.Applied(proposal);
   }
+  bool LastIsComplete() const { return ControlKindOf(last) == ControlKind::kClusterVersion; }
   // Registers a node, and returns whether that causes a complete record.
   bool Join(NodeRole role, MinorVersion version) {
     Add("n", role);
@@ -59,11 +61,11 @@ class VersionKeeperTest : public testing::Test {
     keeper.NodeChanged(members.back().id);
     EXPECT_TRUE(Pass());
     EXPECT_EQ(applied.Of(members.back().id), version);
-    return last.complete;
+    return LastIsComplete();
   }
   void ReportAllCurrent() { ReportAll(kOwnVersion, kOwnVersion, kOwnVersion); }
 
-  VersionKeeper::Proposal last;
+  std::string last;
   Time now = kSecond;
   std::vector<Registration> members;
   ClusterVersion applied;
@@ -180,26 +182,26 @@ TEST_F(VersionKeeperTest, ARestartAmongThousandsOfProxiesLogsAFewBytes) {
   members.erase(members.begin() + 3);
   keeper.NodeChanged(NodeId(4));
   EXPECT_FALSE(Join(NodeRole::kProxy, kOwnVersion));
-  EXPECT_LT(last.payload.size(), 40U);
+  EXPECT_LT(last.size(), 40U);
   EXPECT_EQ(applied.nodes.size(), 5000U);
   EXPECT_FALSE(applied.Find(NodeId(4)));
   EXPECT_FALSE(Pass());
   keeper = VersionKeeper(NodeId(1), Term(2));
-  EXPECT_TRUE(Pass() && last.complete);
+  EXPECT_TRUE(Pass() && LastIsComplete());
   EXPECT_EQ(applied.Current(), kOwnVersion);
 }
 
 TEST_F(VersionKeeperTest, ADowngradeOrAHigherStorageVersionNeedsCompleteRecords) {
   ReportAllCurrent();
   keeper.SetDowngrade(kPreviousVersion);
-  EXPECT_TRUE(Pass() && last.complete);
+  EXPECT_TRUE(Pass() && LastIsComplete());
   EXPECT_TRUE(Join(NodeRole::kProxy, kOwnVersion));
   keeper.SetDowngrade(0);
-  EXPECT_TRUE(Pass() && last.complete);
+  EXPECT_TRUE(Pass() && LastIsComplete());
   EXPECT_FALSE(Join(NodeRole::kProxy, kOwnVersion));
   applied.storage = kAuthVersion;
   keeper.Changed();
-  EXPECT_TRUE(Pass() && last.complete);
+  EXPECT_TRUE(Pass() && LastIsComplete());
 }
 
 TEST_F(VersionKeeperTest, ADeltaThatIsOutOfDateWhenAppliedIsCorrected) {

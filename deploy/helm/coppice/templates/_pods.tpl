@@ -144,16 +144,14 @@ topologySpreadConstraints:
 # Kubernetes can copy this label from the node. Without it the variable is empty, which means no zone.
 - name: COPPICE_ZONE
   valueFrom: {fieldRef: {fieldPath: "metadata.labels['topology.kubernetes.io/zone']"}}
-{{- /* An image from before 0.8 ignores the variable, but would refuse the flag. */}}
 - {name: COPPICE_LIMITS_FILE, value: /etc/coppice/limits/limits.conf}
-{{- /* The same before 0.10. flags.max-connection-age overrides it. */}}
+{{- /* A variable, so that flags.max-connection-age overrides it. */}}
 - {name: COPPICE_MAX_CONNECTION_AGE, value: 2m}
 {{- range ternary (list "INITIAL_CLUSTER" "INITIAL_CLUSTER_STATE" "INITIAL_CLUSTER_TOKEN") (list "UPSTREAM") (eq $component "voter") }}
 - name: COPPICE_{{ . }}
   valueFrom: {configMapKeyRef: {name: {{ $name }}-members, key: {{ . }}}}
 {{- end }}
 {{- if eq $component "voter" }}
-{{- /* An image from before 0.6 ignores the variable, but would refuse the flag. */}}
 {{- if $.Values.voters.rejoin }}
 - name: COPPICE_REJOIN
   valueFrom: {configMapKeyRef: {name: {{ $name }}-members, key: REJOIN, optional: true}}

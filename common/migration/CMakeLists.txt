@@ -1,4 +1,4 @@
 # The library `replica` builds the sources.
-coppice_test(compat_test
+coppice_test(migration_test
   SOURCES url_fragments_test.cc
   DEPS replica)
