@@ -14,13 +14,14 @@ import sys
 import tempfile
 import threading
 
-from harness import BIN_DIR, COPPICECTL, LOADGEN, ROOT, Results, coppice, eventually
+from harness import BIN_DIR, COPPICECTL, LOADGEN, ROOT, Results, coppice, eventually, leader, with_stable_leader
+from cluster import gateway
 from cluster.ctl import Tool
-from support import attached, listeners, quiet, snapshots
+from support import attached, failpoints, listeners, quiet, snapshots
 from support.releases import (CURRENT, PREVIOUS, ctl, grant, leased_read, make_leader, overview, read_lease, stamps,
                               wait_for_version)
 
-PREVIOUS_COMMIT = "e79e2c65"
+PREVIOUS_COMMIT = "5b50e5d8"
 ORDER = ["v1", "v2", "v3", "l1", "p1", "p2"]
 VOTERS, STORES = ORDER[:3], ORDER[:4]
 
@@ -208,8 +209,8 @@ def so_does_an_attached_one(old):
 
 def a_downgrade_to_an_older_release_ends_with_the_upgrade(old):
     with cluster_of(old) as cluster:
-        ctl(cluster, "p1", "downgrade", "enable", "0.14", program=COPPICECTL)
-        wait_for_version(cluster, STORES, "0.14")
+        ctl(cluster, "p1", "downgrade", "enable", "0.16", program=COPPICECTL)
+        wait_for_version(cluster, STORES, "0.16")
         upgrade(cluster, ORDER)
         assert not downgrade_target(cluster)
 
@@ -222,10 +223,12 @@ def zones_and_namespaces_reach_both_releases(old):
             if name in VOTERS:
                 make_leader(cluster, name)
             check(0)
+            check(-1)
 
     def check(namespace):
         both = {own[namespace] for own in urls.values()}
         eventually(lambda: all(listeners.listed_at(address) == both for address in both), 60)
+        eventually(lambda: all(gateway.request(address, "/v3/lease/leases", {}).status == 200 for address in both), 60)
         for name in STORES:
             eventually(lambda: {node["name"]: node.get("zone") for node in overview(cluster, name)["nodes"]}
                        == {each: cluster.node(each).role for each in ORDER}, 60)
@@ -234,18 +237,16 @@ def zones_and_namespaces_reach_both_releases(old):
     with coppice(3, 1, 2, zones, started=STORES, bin_dir=old) as cluster:
         urls = listeners.add_namespaces(cluster, 500)
         start(cluster, ORDER, old)
-        restart(["p1", "v1", "p2", "l1", "v2", "v3"], BIN_DIR)  # 0.16 drops most of the proxies' URLs
-        check(-1)
+        restart(["p1", "v1", "p2", "l1", "v2", "v3"], BIN_DIR)
         restart(["p1"], BIN_DIR)
         ctl(cluster, "p1", "downgrade", "enable", PREVIOUS, program=COPPICECTL)
-        check(-1)
         restart(["p2", "l1", "v3", "v2", "v1", "p1"], old)
         cluster.stop(["l1"])
         shutil.rmtree(os.path.join(cluster.folder, "l1"))
         restart(["l1"], old)  # replays what both releases have logged
 
 
-def a_watch_is_canceled_after_a_delete_that_the_previous_release_compacted(old):
+def a_quiet_watch_resumes_whichever_release_compacted(old):
     def restart(programs):
         cluster.stop(ORDER)
         start(cluster, ORDER, programs)
@@ -263,11 +264,60 @@ def a_watch_is_canceled_after_a_delete_that_the_previous_release_compacted(old):
         quiet.delete(cluster, "gone/k")
         quiet.compact(cluster)
         restart(BIN_DIR)
-        upgraded = quiet.put(cluster, "other")
+        quiet.put(cluster, "other")
         for _ in range(2):
             assert outcomes("gone/", watched) == {"compacted"}
+            assert outcomes("quiet/", watched) == {"served"}
             quiet.compact(cluster)
-        assert outcomes("unused/", upgraded) == {"served"}
+
+
+def check_slow_voter(leading, following):
+    """The leader gets the health reports of a slow voter of the other release, and so picks another successor."""
+    def successors(cluster):  # in the order in which the leader prefers healthy ones
+        return sorted(VOTERS[1:], key=lambda name: ctl(cluster, name, "get", "k")["header"]["member_id"])
+
+    @contextlib.contextmanager
+    def running():
+        flags = {"voter": ["--write-pipeline=always"]}
+        with coppice(3, 0, 0, flags, started=["v1"], ready=False, bin_dir=leading) as cluster:
+            cluster.kill("v1")
+            try:
+                failpoints.start_all(cluster)
+                slow, _ = successors(cluster)
+                cluster.stop([slow])
+                cluster.bin_dir = following
+                failpoints.start_all(cluster)
+                make_leader(cluster, "v1")
+                yield cluster
+            finally:
+                for name in filter(cluster.pid, VOTERS):  # a slow voter is slow to stop
+                    cluster.kill(name)
+
+    def check(cluster):
+        def applied(name):
+            return cluster.scrape(name).sum("coppice_applied_index")
+
+        def falls_behind():
+            subprocess.run([LOADGEN, "run", "put", f"--target={cluster.node('v1').client}", "--operations=5000",
+                            "--keys=100", "--connections=2", "--streams=200", "--timeout=60s", "--quiet"],
+                           stdout=subprocess.DEVNULL, timeout=120, check=True)
+            return applied("v1") > applied(slow) + 10000
+
+        slow, current = successors(cluster)
+        failpoints.arm(cluster, slow, "worker.apply delay=500")
+        eventually(falls_behind, 60)
+        before = applied(slow)
+        eventually(lambda: applied(slow) > before + 1024, 60)
+        cluster.stop(["v1"])
+        assert leader(cluster) == current
+        assert "malformed Raft message" not in cluster.log_text(*VOTERS)
+
+    with_stable_leader(running, check)
+
+
+def each_release_leads_a_slow_voter_of_the_other(old):
+    check_slow_voter(old, BIN_DIR)
+    check_slow_voter(BIN_DIR, old)
 
 
 def the_previous_release_restores_a_backup(old):
@@ -291,7 +341,7 @@ def main():
     results.each((a_plain_cluster_upgrades_crashes_and_rolls_back,
                   so_does_one_with_tls_and_authentication_in_reverse_order, so_does_an_attached_one,
                   a_downgrade_to_an_older_release_ends_with_the_upgrade, zones_and_namespaces_reach_both_releases,
-                  a_watch_is_canceled_after_a_delete_that_the_previous_release_compacted,
+                  a_quiet_watch_resumes_whichever_release_compacted, each_release_leads_a_slow_voter_of_the_other,
                   the_previous_release_restores_a_backup, snapshots_move_between_the_releases),
                  build(PREVIOUS_COMMIT))
     return results.close()
