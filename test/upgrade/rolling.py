@@ -264,10 +264,9 @@ def a_quiet_watch_resumes_whichever_release_compacted(old):
         quiet.delete(cluster, "gone/k")
         quiet.compact(cluster)
         restart(BIN_DIR)
-        quiet.put(cluster, "other")
-        for _ in range(2):
+        for unused in ("unused-1/", "unused-2/"):
             assert outcomes("gone/", watched) == {"compacted"}
-            assert outcomes("quiet/", watched) == {"served"}
+            assert outcomes(unused, watched) == {"served"}
             quiet.compact(cluster)
 
 
