@@ -13,8 +13,6 @@ file(INSTALL "${source}/deploy/helm/coppice/files/backup.sh" DESTINATION "${pref
      RENAME coppice-backup)
 file(INSTALL "${source}/LICENSE" DESTINATION "${prefix}/share/doc/coppice")
 file(INSTALL "${source}/CHANGELOG.md" DESTINATION "${share}")
-file(INSTALL "${source}/client/examples/go/session.go" "${source}/client/examples/python/coppice_session.py"
-     DESTINATION "${share}/examples")
 
 # The local cluster and the read-scale-out benchmark. They keep the layout of the checkout.
 file(GLOB library RELATIVE "${source}" "${source}/deploy/cluster/*.py"
