@@ -49,6 +49,24 @@ struct Result : CallResult {
   Reply reply{};
 };
 
+// Whether a reply reads or changes keys, and so advances the session. The revision of any other,
+// such as a keep-alive, would only make later reads wait for writes that the client knows nothing
+// of.
+template <typename Reply>
+bool TouchesKeys(const Reply& reply) {
+  namespace pb = etcdserverpb;
+  if constexpr (std::is_same_v<Reply, pb::LeaseTimeToLiveResponse>) return !reply.keys().empty();
+  return std::disjunction_v<
+      std::is_same<Reply, pb::RangeResponse>, std::is_same<Reply, pb::PutResponse>,
+      std::is_same<Reply, pb::DeleteRangeResponse>, std::is_same<Reply, pb::TxnResponse>,
+      std::is_same<Reply, pb::LeaseRevokeResponse>, std::is_same<Reply, v3lockpb::LockResponse>,
+      std::is_same<Reply, v3lockpb::UnlockResponse>,
+      std::is_same<Reply, v3electionpb::CampaignResponse>,
+      std::is_same<Reply, v3electionpb::ProclaimResponse>,
+      std::is_same<Reply, v3electionpb::LeaderResponse>,
+      std::is_same<Reply, v3electionpb::ResignResponse>>;
+}
+
 // A client of Coppice, and of any etcd v3 server: blocking calls and watches over one session.
 //
 //   client::Client client({.endpoints = {"10.0.2.1:2379", "10.0.2.2:2379"}});
@@ -117,7 +135,8 @@ class Client {
           result.reply.Clear();
           grpc::Status status = call(stubs, context, result.reply);
           if constexpr (requires { result.reply.header().revision(); }) {
-            out = {result.reply.header().cluster_id(), result.reply.header().revision(),
+            out = {result.reply.header().cluster_id(),
+                   TouchesKeys(result.reply) ? result.reply.header().revision() : 0,
                    kHasKeys && kind == Kind::kRead && result.reply.has_header()};
           }
           return status;
@@ -129,7 +148,7 @@ class Client {
   // It is empty if there are no credentials or authentication is disabled.
   Result<std::string> LogIn(const CallOptions& options = {});
 
-  // The highest revision seen, which each call carries.
+  // The highest revision at which the client has read or changed keys. Each call carries it.
   SessionRevision session() { return driver_.session(); }
   std::vector<std::string> endpoints() const;
 

@@ -145,6 +145,27 @@ TEST(Client, ReadsItsOwnWritesByTheSessionsRevision) {
   EXPECT_EQ(client.session().revision(), 11);
 }
 
+TEST(Client, OnlyRepliesThatTouchKeysAdvanceTheSession) {
+  FakeEtcd etcd;
+  Client client(InOrder({etcd.endpoint()}));
+  const auto revision_after = [&client]<typename Reply>(Reply reply, std::int64_t revision) {
+    reply.mutable_header()->set_revision(revision);
+    client.Call<Reply>(Kind::kRead, {}, [&](const Stubs&, grpc::ClientContext&, Reply& out) {
+      out = reply;
+      return grpc::Status::OK;
+    });
+    return client.session().revision();
+  };
+  EXPECT_EQ(revision_after(etcdserverpb::LeaseRevokeResponse(), 5), 5);
+  EXPECT_EQ(revision_after(etcdserverpb::LeaseKeepAliveResponse(), 6), 5);
+  EXPECT_EQ(revision_after(etcdserverpb::StatusResponse(), 7), 5);
+  etcdserverpb::LeaseTimeToLiveResponse lease;
+  EXPECT_EQ(revision_after(lease, 8), 5);
+  lease.add_keys("key");
+  EXPECT_EQ(revision_after(lease, 9), 9);
+  EXPECT_EQ(revision_after(v3lockpb::LockResponse(), 10), 10);
+}
+
 TEST(Client, RepeatsAReadLinearizablyIfTheServerIgnoredTheSession) {
   FakeEtcd etcd;
   etcd.lag = 1;

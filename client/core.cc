@@ -21,6 +21,13 @@ Status OutOfTime(const Status& last) {
   return MakeStatus(StatusCode::kDeadlineExceeded, message);
 }
 
+// Progress tells of no change, so it does not advance the session. A creation does: a later read
+// must reach the watch's start, or a change could fall between them.
+ReplyHeader SessionHeader(const WatchReply& reply) {
+  const bool touches_keys = reply.last_event != 0 || reply.created || reply.compact_revision != 0;
+  return {reply.header.cluster_id, touches_keys ? reply.header.revision : 0};
+}
+
 }  // namespace
 
 Core::Core(const CoreOptions& options, Rng rng)
@@ -118,7 +125,7 @@ void Core::On(const WatchReceived& received) {
     EndAttempt(entry, true);
     return SendTo(entry, request.endpoint);
   }
-  if (request.options.in_session && !session_.Observe(received.reply.header)) {
+  if (request.options.in_session && !session_.Observe(SessionHeader(received.reply))) {
     EndAttempt(entry, true);
     return FinishWith(entry, Outcome::kNotDone,
                       MakeStatus(StatusCode::kFailedPrecondition, kOtherCluster));

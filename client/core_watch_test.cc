@@ -149,10 +149,12 @@ TEST_F(ClientCoreWatch, ANewWatchDoesNotSeeWhatTheSessionHasSeen) {
   EXPECT_TRUE(h.effects.empty());
 }
 
-TEST_F(ClientCoreWatch, EventsRaiseTheSessionsRevision) {
+TEST_F(ClientCoreWatch, EventsRaiseTheSessionsRevisionButProgressDoesNot) {
   Begin(0);
   Receive(Created(10));
+  EXPECT_EQ(h.core.session().revision(), 10);
   Receive(Events(12));
+  Receive(Progress(15));
   h.Start(Kind::kRead);
   EXPECT_EQ(Sent(h.Sent().metadata, "coppice-min-revision"), "c0/12");
 }

@@ -11,6 +11,7 @@ import (
 	"io"
 	"os"
 	"reflect"
+	"strings"
 	"testing"
 	"time"
 
@@ -33,6 +34,10 @@ func must[T any](value T, err error) T {
 
 // connect returns a client of the session, or a plain one if that is nil.
 func connect(t *testing.T, node string, session *Session) *clientv3.Client {
+	return connectAs(t, node, session, os.Getenv("APP_USER"), os.Getenv("APP_PASSWORD"))
+}
+
+func connectAs(t *testing.T, node string, session *Session, user, password string) *clientv3.Client {
 	if os.Getenv("APP_CA") == "" {
 		t.Skip("run test/e2e/clients/client_packages.py")
 	}
@@ -45,8 +50,8 @@ func connect(t *testing.T, node string, session *Session) *clientv3.Client {
 	}
 	client := must(create(clientv3.Config{
 		Endpoints: []string{"https://" + os.Getenv(node)},
-		Username:  os.Getenv("APP_USER"),
-		Password:  os.Getenv("APP_PASSWORD"),
+		Username:  user,
+		Password:  password,
 		TLS:       &tls.Config{RootCAs: roots, Certificates: []tls.Certificate{certificate}},
 	}))
 	t.Cleanup(func() { client.Close() })
@@ -136,6 +141,59 @@ func TestReadsIncludeWatchedEvents(t *testing.T) {
 			t.Fatal("the read is older than the event")
 		}
 	})
+}
+
+func TestOnlyResponsesThatTouchKeysAdvanceTheSession(t *testing.T) {
+	onBoth(t, func(t *testing.T, system string, other, _ *clientv3.Client) {
+		session := new(Session)
+		client := connect(t, system+"_CURRENT", session)
+		events := client.Watch(background, "/app/go/quiet", clientv3.WithCreatedNotify())
+		created := (<-events).Header.Revision
+		putNew(t, other)
+		lease := must(client.Grant(background, 600)).ID
+		must(client.KeepAliveOnce(background, lease))
+		must(client.TimeToLive(background, lease))
+		must(0, client.RequestProgress(background))
+		<-events
+		if seen := session.minimum(background).revision; seen != created {
+			t.Error("the session went from", created, "to", seen)
+		}
+		if revoked := must(client.Revoke(background, lease)); session.minimum(background).revision != revoked.Header.Revision {
+			t.Error("the session missed a revocation")
+		}
+	})
+}
+
+// expectDenied requires that a watch ends with the server's refusal.
+func expectDenied(t *testing.T, watch clientv3.WatchChan) {
+	if response := <-watch; !strings.Contains(fmt.Sprint(response.Err()), "permission denied") {
+		t.Error("expected a refusal, got", response.Err())
+	}
+}
+
+func TestARefusedWatchHasAnError(t *testing.T) {
+	onBoth(t, func(t *testing.T, _ string, current, _ *clientv3.Client) {
+		expectDenied(t, current.Watch(background, "/forbidden"))
+	})
+}
+
+func TestAWatchHasAnErrorWhenItsRoleIsRevoked(t *testing.T) {
+	t.Parallel()
+	root, name := connectAs(t, "COPPICE_CURRENT", nil, "root", os.Getenv("ROOT_PASSWORD")), fmt.Sprint(time.Now().UnixNano())
+	must(root.RoleAdd(background, name))
+	must(root.RoleGrantPermission(background, name, "/revoked", "", clientv3.PermissionType(clientv3.PermRead)))
+	must(root.UserAdd(background, name, name))
+	must(root.UserGrantRole(background, name, name))
+	must(root.UserGrantRole(background, name, os.Getenv("APP_USER")))
+	client := connectAs(t, "COPPICE_CURRENT", new(Session), name, name)
+	kept := client.Watch(background, "/app/go/"+t.Name(), clientv3.WithPrefix())
+	revoked := client.Watch(background, "/revoked")
+	must(root.UserRevokeRole(background, name, name))
+	key := putNew(t, root)
+	expectDenied(t, revoked)
+	if response := <-kept; len(response.Events) != 1 || string(response.Events[0].Kv.Key) != key {
+		t.Error("the stream's other watch got", response)
+	}
 }
 
 func TestALostRevisionFailsReadsButNotWrites(t *testing.T) {

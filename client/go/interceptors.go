@@ -3,6 +3,7 @@ package coppice
 import (
 	"context"
 	"io"
+	"strings"
 
 	"github.com/golang/protobuf/proto" // It handles both etcd 3.5's gogo messages and later ones.
 	"go.etcd.io/etcd/api/v3/etcdserverpb"
@@ -18,7 +19,7 @@ func (s *Session) unary(ctx context.Context, method string, request, response an
 	invoke grpc.UnaryInvoker, options ...grpc.CallOption) error {
 	if !isRead(request) {
 		err := invoke(ctx, method, request, response, conn, options...)
-		if err == nil {
+		if err == nil && touchesKeys(method, response) {
 			s.observe(headerOf(response))
 		}
 		return err
@@ -67,18 +68,27 @@ func (s *Session) unary(ctx context.Context, method string, request, response an
 
 func (s *Session) stream(ctx context.Context, desc *grpc.StreamDesc, conn *grpc.ClientConn, method string,
 	open grpc.Streamer, options ...grpc.CallOption) (grpc.ClientStream, error) {
+	if method == watchMethod {
+		ctx, cancel := context.WithCancel(ctx)
+		stream, err := open(ctx, desc, conn, method, options...)
+		if err != nil {
+			cancel()
+			return nil, err
+		}
+		return &watchStream{&observedStream{stream, s, method}, cancel}, nil
+	}
 	if method != rangeStreamMethod {
 		stream, err := open(ctx, desc, conn, method, options...)
 		if err != nil {
 			return nil, err
 		}
-		return &observedStream{stream, s}, nil
+		return &observedStream{stream, s, method}, nil
 	}
 	strict, err := checkChoice(ctx)
 	if err != nil {
 		return nil, err
 	}
-	r := &rangeStream{observedStream: observedStream{session: s}, ctx: ctx, strict: strict}
+	r := &rangeStream{observedStream: observedStream{session: s, method: method}, ctx: ctx, strict: strict}
 	r.open = func() error {
 		r.minimum = s.minimum(ctx)
 		stream, err := open(withMinimum(ctx, r.minimum), desc, conn, method, options...)
@@ -97,15 +107,34 @@ func withMinimum(ctx context.Context, minimum minimum) context.Context {
 	return metadata.AppendToOutgoingContext(ctx, minRevisionKey, minimum.token())
 }
 
-// observedStream advances the session with each response, such as a watch event.
+// touchesKeys reports whether a response reads or changes keys. The revision of any other, such as
+// a keep-alive, would only make later reads wait for writes that the client knows nothing of.
+func touchesKeys(method string, response any) bool {
+	switch response := response.(type) {
+	case *etcdserverpb.WatchResponse:
+		// A read after a watch's creation must reach its start, or a change could fall between them.
+		return len(response.Events) > 0 || response.Created || response.CompactRevision != 0
+	case *etcdserverpb.LeaseTimeToLiveResponse:
+		return len(response.Keys) > 0
+	case *etcdserverpb.LeaseRevokeResponse:
+		return true
+	case *etcdserverpb.CompactionResponse:
+		return false
+	}
+	return strings.HasPrefix(method, "/etcdserverpb.KV/") || strings.HasPrefix(method, "/v3lockpb.") ||
+		strings.HasPrefix(method, "/v3electionpb.")
+}
+
+// observedStream advances the session with a stream's responses, such as watch events.
 type observedStream struct {
 	grpc.ClientStream
 	session *Session
+	method  string
 }
 
 func (o *observedStream) RecvMsg(response any) error {
 	err := o.ClientStream.RecvMsg(response)
-	if err == nil {
+	if err == nil && touchesKeys(o.method, response) {
 		o.session.observe(headerOf(response))
 	}
 	return err

@@ -21,7 +21,8 @@ func New(config clientv3.Config) (*clientv3.Client, error) {
 }
 
 // Session gives its clients read-your-writes and monotonic reads, at any consistency and endpoint.
-// It tracks the highest revision of all responses, and no later read returns an older one.
+// It tracks the highest revision of the responses that read or change keys, and no later read
+// returns an older one.
 //
 // If the cluster no longer has that revision, a read fails with rpctypes.ErrFutureRev, or at etcd
 // with codes.OutOfRange. At any other cluster than the first that answered, such as a restored one,

@@ -9,6 +9,8 @@ import inspect
 import logging
 import math
 import os
+import shlex
+import subprocess
 import sys
 import types
 import unittest
@@ -24,6 +26,7 @@ library = importlib.import_module(sys.argv.pop(1))
 AETCD = library.__name__ == "aetcd"
 CA, KEY, CERT, USER, PASSWORD = (os.environ["APP_" + name] for name in ("CA", "KEY", "CERT", "USER", "PASSWORD"))
 TLS = grpc.ssl_channel_credentials(*(Path(name).read_bytes() for name in (CA, KEY, CERT)))
+WATCH_ERROR = library.ClientError if AETCD else library.exceptions.Etcd3Exception
 
 
 async def done(result):
@@ -47,13 +50,21 @@ async def in_comparison(client, key):
     return not succeeded and not responses
 
 
+async def next_event(watch):
+    return await asyncio.wait_for(anext(aiter(watch)) if AETCD else asyncio.to_thread(next, watch[0]), 30)
+
+
+def as_root(*words):
+    subprocess.run([*shlex.split(os.environ["COPPICECTL_AS_ROOT"]), *words], check=True, stdout=subprocess.DEVNULL)
+
+
 class Case(unittest.IsolatedAsyncioTestCase):
-    def connect(self, node, session=None, password=PASSWORD):
+    def connect(self, node, session=None, password=PASSWORD, user=USER):
         host, port = os.environ[node].split(":")
         if AETCD:
-            client = coppice.attach(library.Client(host, int(port), USER, password, timeout=30), session, tls=TLS)
+            client = coppice.attach(library.Client(host, int(port), user, password, timeout=30), session, tls=TLS)
         else:
-            client = coppice.attach(library.client(host, port, CA, KEY, CERT, 30, USER, password), session)
+            client = coppice.attach(library.client(host, port, CA, KEY, CERT, 30, user, password), session)
         self.addAsyncCleanup(self.close, client)
         return client
 
@@ -105,7 +116,7 @@ class Sessions:
         key = b"/app/py/" + uuid.uuid4().hex.encode()
         events = await done(self.current.watch(key))
         await done(self.connect(self.system + "_CURRENT").put(key, b"value"))
-        await done(anext(aiter(events)) if AETCD else next(events[0]))
+        await next_event(events)
         with coppice.serializable():
             self.assertTrue(await in_range(self.lagging, key))
 
@@ -117,6 +128,20 @@ class Sessions:
             self.assertTrue(await in_range(self.lagging, b"/app/py/expiring"))
             await done(lease.revoke())
             self.assertFalse(await in_range(self.lagging, b"/app/py/expiring"))
+
+    async def test_only_responses_that_touch_keys_advance_the_session(self):
+        before = self.session.position()
+        await put_new(self.connect(self.system + "_CURRENT"))
+        lease = await done(self.current.lease(600))
+        await done(lease.refresh())
+        await done(self.current.get_lease_info(lease.id))
+        self.assertEqual(self.session.position(), before)
+        await done(lease.revoke())
+        self.assertGreater(self.session.position(), before)
+
+    async def test_a_refused_watch_raises(self):
+        with self.assertRaisesRegex(WATCH_ERROR, "refused the watch.*permission denied"):
+            await done(self.current.watch(b"/forbidden"))
 
     async def test_a_lost_revision_fails_reads_but_not_writes(self):
         header = types.SimpleNamespace(cluster_id=self.session.position()[0], revision=99999999)
@@ -189,6 +214,21 @@ class OnCoppice(Sessions, Case):
             break
         self.assertEqual((consistency, (await self.served(coppice.record())).consistency),
                          ("serializable", "linearizable"))
+
+    async def test_a_watch_raises_when_its_role_is_revoked(self):
+        name = uuid.uuid4().hex
+        as_root("role", "add", name)
+        as_root("role", "grant-permission", name, "read", "/revoked")
+        as_root("user", "add", f"{name}:{name}")
+        for role in (name, USER):
+            as_root("user", "grant-role", name, role)
+        client, key = self.connect("COPPICE_CURRENT", password=name, user=name), b"/app/py/" + name.encode()
+        revoked, kept = [await done(client.watch(each)) for each in (b"/revoked", key)]
+        as_root("user", "revoke-role", name, name)
+        with self.assertRaisesRegex(WATCH_ERROR, "canceled the watch.*permission denied"):
+            await next_event(revoked)
+        await done(self.current.put(key, b"value"))
+        self.assertTrue(await next_event(kept))
 
     async def test_the_listeners_bound_holds(self):
         client = self.connect("COPPICE_TIGHT")

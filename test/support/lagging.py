@@ -2,6 +2,7 @@
 
 import contextlib
 import os
+import shlex
 import tempfile
 
 from cluster.certificates import Authority
@@ -56,8 +57,8 @@ def clusters():
         tight = f"{harness.HOST}:{free_port()}"
         listeners = {"l1": f"https://{tight}?consistency=bounded&max-staleness=1ms"}
         with _behind_network(coppice, (1, 1, 2), listeners) as ours, _behind_network(etcd, (2, 0, 0), {}) as theirs:
-            coppice.coppicectl()(coppice.node("v1").client, f"--user=root:{password_of('root')}",
-                                 "read-lease", "add", LEASED_PREFIX)
+            as_root = (coppice.node("v1").client, f"--user=root:{password_of('root')}")
+            coppice.coppicectl()(*as_root, "read-lease", "add", LEASED_PREFIX)
             leader, follower = harness.leader(etcd), harness.follower(etcd)
             ours.delay("v1", "l1", LAG_S)
             ours.delay("v1", "p2", 4 * LAG_S)  # or p2 would avoid the learner
@@ -67,4 +68,6 @@ def clusters():
                 "COPPICE_CURRENT": coppice.tls_address("v1"), "COPPICE_LAGGING": coppice.tls_address("l1"),
                 "COPPICE_TIGHT": tight, "ETCD_CURRENT": etcd.tls_address(leader),
                 "ETCD_LAGGING": etcd.tls_address(follower), "APP_USER": USER, "APP_PASSWORD": password_of(USER),
+                "ROOT_PASSWORD": password_of("root"),
+                "COPPICECTL_AS_ROOT": shlex.join(coppice.coppicectl().command(*as_root)),
                 "APP_CA": ca.path("ca.pem"), "APP_CERT": certificate, "APP_KEY": key}

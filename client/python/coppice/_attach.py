@@ -11,7 +11,8 @@ from collections.abc import AsyncIterator, Callable, Iterator
 from typing import Any, TypeVar
 
 from ._scope import Metadata
-from ._session import Read, Session, ranges_of
+from ._session import Read, Session, ranges_of, touches_keys
+from ._watches import raise_cancellations_in_aetcd, raise_cancellations_in_etcd3
 
 Client = TypeVar("Client")
 
@@ -32,6 +33,7 @@ def attach(client: Client, session: Session | None = None, *, tls: Any = None) -
         if tls is not None:
             raise ValueError("tls is only for aetcd; give etcd3.client() its ca_cert, cert_cert and cert_key")
         _wrap_stubs(target, target.watcher._watch_stub, session, _unary, _stream)
+        raise_cancellations_in_etcd3(target.watcher)
     else:
         raise TypeError(f"expected a client of aetcd or etcd3, not {type(client).__name__}")
     target.coppice_session = session
@@ -42,11 +44,14 @@ def _wrap_stubs(client: Any, watch_stub: Any, session: Session, unary: Callable[
                 stream: Callable[..., Any]) -> None:
     for wrapper, stub, names in (
             (unary, client.kvstub, ("Range", "Put", "DeleteRange", "Txn")),
-            (unary, client.leasestub, ("LeaseGrant", "LeaseRevoke", "LeaseTimeToLive")),
-            (stream, client.leasestub, ("LeaseKeepAlive",)),
+            (unary, client.leasestub, ("LeaseRevoke", "LeaseTimeToLive")),
             (stream, watch_stub, ("Watch",))):
         for name in names:
             setattr(stub, name, functools.partial(wrapper, session, getattr(stub, name)))
+
+
+def _observed(session: Session, response: Any) -> Any:
+    return session.observe(response) if touches_keys(response) else response
 
 
 def _time_left(timeout: float | None, begun: float) -> float | None:
@@ -56,7 +61,7 @@ def _time_left(timeout: float | None, begun: float) -> float | None:
 def _unary(session: Session, method: Any, request: Any, timeout: float | None = None,
            metadata: Metadata | None = None, **options: Any) -> Any:
     if ranges_of(request) is None:
-        return session.observe(method(request, timeout=timeout, metadata=metadata, **options))
+        return _observed(session, method(request, timeout=timeout, metadata=metadata, **options))
     read, begun = Read(session, request, tuple(metadata or ())), time.monotonic()
     while True:
         try:
@@ -71,13 +76,13 @@ def _unary(session: Session, method: Any, request: Any, timeout: float | None = 
 
 
 def _stream(session: Session, method: Any, *arguments: Any, **options: Any) -> Iterator[Any]:
-    return map(session.observe, method(*arguments, **options))
+    return map(functools.partial(_observed, session), method(*arguments, **options))
 
 
 async def _async_unary(session: Session, method: Any, request: Any, timeout: float | None = None,
                        metadata: Metadata | None = None, **options: Any) -> Any:
     if ranges_of(request) is None:
-        return session.observe(await method(request, timeout=timeout, metadata=metadata, **options))
+        return _observed(session, await method(request, timeout=timeout, metadata=metadata, **options))
     read, begun = Read(session, request, tuple(metadata or ())), time.monotonic()
     while True:
         call = method(read.request, timeout=_time_left(timeout, begun), metadata=read.metadata, **options)
@@ -93,7 +98,7 @@ async def _async_unary(session: Session, method: Any, request: Any, timeout: flo
 
 async def _async_stream(session: Session, method: Any, *arguments: Any, **options: Any) -> AsyncIterator[Any]:
     async for response in method(*arguments, **options):
-        yield session.observe(response)
+        yield _observed(session, response)
 
 
 def _attach_aetcd(client: Any, session: Session, tls: Any) -> None:
@@ -114,6 +119,7 @@ def _attach_aetcd(client: Any, session: Session, tls: Any) -> None:
                 connecting.release()
         if client.kvstub is not wrapped:
             _wrap_stubs(client, client._watcher._watchstub, session, _async_unary, _async_stream)
+            raise_cancellations_in_aetcd(client._watcher)
             wrapped = client.kvstub
 
     client.connect = connect

@@ -19,9 +19,10 @@ class SessionError(Exception):
 class Session:
     """Session gives its clients read-your-writes and monotonic reads, at any consistency.
 
-    It tracks the highest revision of all responses, and no later read returns an older one. It stays bound to the
-    first cluster that answers, so reads from a restored cluster fail. It can move once, to a Coppice that names
-    that cluster as its attached etcd, and then accepts both. Threads, tasks and clients can share it.
+    It tracks the highest revision of the responses that read or change keys, and no later read returns an older one.
+    It stays bound to the first cluster that answers, so reads from a restored cluster fail. It can move once, to a
+    Coppice that names that cluster as its attached etcd, and then accepts both. Threads, tasks and clients can share
+    it.
     """
 
     def __init__(self) -> None:
@@ -66,6 +67,14 @@ class Session:
                 self._etcd, self._cluster = etcd, coppice
                 self._revision = max(self._revision, self._other_revision)
             return (self._etcd, self._cluster) == (etcd, coppice)
+
+
+def touches_keys(response: Any) -> bool:
+    """Whether a response of a wrapped method reads or changes keys, and so advances the session."""
+    if response.DESCRIPTOR.name == "WatchResponse":
+        # A read after a watch's creation must reach its start, or a change could fall between them.
+        return bool(response.events or response.created or response.compact_revision)
+    return bool(response.DESCRIPTOR.name != "LeaseTimeToLiveResponse" or response.keys)
 
 
 def ranges_of(request: Any) -> list[Any] | None:
