@@ -43,6 +43,7 @@ coppice_library(voter
     bootstrap/prepare_directories.cc
     bootstrap/recover_members.cc
     bootstrap/restored_state.cc
+    bootstrap/revision_bump.cc
     config/etcd_flags.cc
     config/feature_gates.cc
     config/flags.cc

@@ -7,6 +7,7 @@
 #include <vector>
 
 #include "common/api/urls.h"
+#include "common/base/ids.h"
 #include "common/base/time.h"
 #include "common/node/requests/tuning.h"
 #include "common/process/data_dir/initial_cluster.h"
@@ -35,7 +36,8 @@ struct VoterOptions {
   bool rejoin = false;  // with an empty directory, it asks the cluster to replace its member
   // How long a member must be silent before this voter, as leader, agrees to replace it.
   Micros replace_after = 60 * kSecond;
-  bool force_new_cluster = false;  // its cluster has lost its quorum for good (NewCluster)
+  bool force_new_cluster = false;          // its cluster has lost its quorum for good (NewCluster)
+  Revision bump_revision = 1'000'000'000;  // what that adds to the revision; 0 keeps the history
   Micros heartbeat_interval = 100 * kMillisecond;
   Micros election_timeout = 1000 * kMillisecond;
   AutoCompactor::Options auto_compaction;

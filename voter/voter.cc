@@ -165,12 +165,26 @@ StatusOr<raft::BootState> Voter::OpenState(std::unique_ptr<mvcc::Store>& store,
   raft::BootState state = boot->Finish(recovered_, {});
   if (!CommitThrough(mark_->recovered().index, mark_->recovered().term, state)) mark_->Forget();
   COPPICE_RETURN_IF_ERROR(SettleMembers(*store, new_cluster.due(), state));
-  COPPICE_RETURN_IF_ERROR(new_cluster.Make(runtime_.host().RandomId(), cluster_, state, *wal));
-  COPPICE_RETURN_IF_ERROR(ClearOutdatedMark(*storage_.disk, options_.data_dir));
+  COPPICE_RETURN_IF_ERROR(
+      new_cluster.Make(runtime_.host().RandomId(), cluster_, state, *wal, *store));
+  if (new_cluster.emptied_log()) COPPICE_RETURN_IF_ERROR(ReopenStore(store, boot, state));
   const replica::Membership members = NewestMembers(state);
   COPPICE_RETURN_IF_ERROR(CheckFlagsAgainstMembers(options_, cluster_.self, members));
   own_host_ = PeerHostOf(cluster_, members);
   return state;
+}
+
+// After NewCluster has emptied the log, the voter starts as if it had installed a snapshot.
+Status Voter::ReopenStore(std::unique_ptr<mvcc::Store>& store, std::optional<BootLog>& boot,
+                          raft::BootState& state) {
+  recovered_.hard_state = {state.hard_state.term, state.hard_state.vote, state.last_index};
+  recovered_.first_index = state.last_index + 1;
+  recovered_.last_index = state.last_index;
+  mark_->Forget();
+  store.reset();
+  COPPICE_RETURN_IF_ERROR(OpenStore(store, boot));
+  state = boot->Finish(recovered_, ConfigurationOf(cluster_.members));
+  return OkStatus();
 }
 
 // Sets the configuration that Raft starts from, and records this voter's identity.

@@ -52,6 +52,8 @@ class Voter {
   Status OpenDirectories(const std::string& member);
   Status OpenStore(std::unique_ptr<mvcc::Store>& store, std::optional<BootLog>& boot);
   Status CheckLog(wal::Wal& wal, mvcc::Store& store, std::optional<BootLog>& boot);
+  Status ReopenStore(std::unique_ptr<mvcc::Store>& store, std::optional<BootLog>& boot,
+                     raft::BootState& state);
   Status SettleMembers(mvcc::Store& store, bool forces, raft::BootState& boot);
   Status RecoverIdentity(mvcc::Store& store, const raft::BootState& boot);
   StatusOr<raft::BootState> OpenState(std::unique_ptr<mvcc::Store>& store,

@@ -16,7 +16,7 @@ import threading
 
 from harness import BIN_DIR, COPPICECTL, LOADGEN, ROOT, Results, coppice, eventually
 from cluster.ctl import Tool
-from support import attached, listeners, quiet, snapshots
+from support import attached, listeners, quiet, recovery, snapshots
 from support.releases import (CURRENT, PREVIOUS, ctl, grant, leased_read, make_leader, overview, read_lease, stamps,
                               wait_for_version)
 
@@ -270,6 +270,29 @@ def a_watch_is_canceled_after_a_delete_that_the_previous_release_compacted(old):
         assert outcomes("unused/", upgraded) == {"served"}
 
 
+def the_previous_release_follows_and_opens_a_forced_cluster(old):
+    def check():
+        written = quiet.put(cluster, "other")
+        assert written > 1_000_000_000
+        for name in ("v1", "v2", "l1", "p1"):
+            assert ctl(cluster, name, "get", "other")["kvs"][0]["mod_revision"] == written, name
+            assert quiet.outcome(cluster, name, f"quiet/{written}/{name}/", before + 1) == "compacted", name
+
+    with cluster_of(old) as cluster:
+        before = quiet.put(cluster, "other")
+        cluster.stop(VOTERS)
+        cluster.bin_dir = BIN_DIR
+        recovery.force(cluster, "v1")
+        cluster.bin_dir = old
+        recovery.follow(cluster, "forced")
+        recovery.add_voters(cluster, "v1", ["v2"])
+        check()
+        cluster.stop(["v1"])
+        cluster.start("v1")
+        recovery.put(cluster, "v1", "rolled back")
+        check()
+
+
 def the_previous_release_restores_a_backup(old):
     with tempfile.TemporaryDirectory() as folder:
         backup = os.path.join(folder, "backup.db")
@@ -292,6 +315,7 @@ def main():
                   so_does_one_with_tls_and_authentication_in_reverse_order, so_does_an_attached_one,
                   a_downgrade_to_an_older_release_ends_with_the_upgrade, zones_and_namespaces_reach_both_releases,
                   a_watch_is_canceled_after_a_delete_that_the_previous_release_compacted,
+                  the_previous_release_follows_and_opens_a_forced_cluster,
                   the_previous_release_restores_a_backup, snapshots_move_between_the_releases),
                  build(PREVIOUS_COMMIT))
     return results.close()

@@ -8,7 +8,9 @@
 
 #include "common/base/check.h"
 #include "common/base/log.h"
+#include "voter/bootstrap/revision_bump.h"
 #include "voter/membership/member_rules.h"
+#include "voter/membership/outdated.h"
 
 namespace coppice::voter {
 namespace {
@@ -35,6 +37,9 @@ Status NewCluster::TakeFlag() {
   const bool on = options_.force_new_cluster;
   COPPICE_ASSIGN_OR_RETURN(forced_, LoadForced(disk_, folder));
   const bool interrupted = forced_.cluster_id != 0 && !forced_.in_log;  // Make completes it
+  // The operator may change the amount, or opt out, until the new revision has been chosen.
+  const bool amends = on && interrupted && forced_.bumped_revision == 0;
+  if (amends) forced_.bump = options_.bump_revision;
   if (on && !interrupted) {
     if (forced_.flag_was_on) {
       COPPICE_LOG(kWarn,
@@ -48,14 +53,18 @@ Status NewCluster::TakeFlag() {
       COPPICE_LOG(kWarn, "--force-new-cluster has no effect: {} has no log yet", options_.data_dir);
     }
   }
-  if (on == forced_.flag_was_on) return OkStatus();
+  if (on == forced_.flag_was_on && !amends) return OkStatus();
   forced_.flag_was_on = on;
   return SaveForced(disk_, folder, forced_);
 }
 
 Status NewCluster::Make(std::uint64_t new_id, Cluster& cluster, raft::BootState& boot,
-                        wal::Wal& wal) {
-  if (due_) COPPICE_RETURN_IF_ERROR(Begin(new_id, cluster, boot));
+                        wal::Wal& wal, mvcc::Store& store) {
+  if (due_) {
+    COPPICE_RETURN_IF_ERROR(Begin(new_id, cluster, boot));
+    // The mark would refuse the start that completes an interrupted one.
+    COPPICE_RETURN_IF_ERROR(ClearOutdatedMark(disk_, options_.data_dir));
+  }
   if (forced_.cluster_id == 0 || forced_.in_log) return OkStatus();
   cluster.id = forced_.cluster_id;
   cluster.replaced = forced_.replaced_cluster;
@@ -67,6 +76,7 @@ Status NewCluster::Make(std::uint64_t new_id, Cluster& cluster, raft::BootState&
                                   boot.hard_state.commit};
   COPPICE_RETURN_IF_ERROR(wal.Append({&entry, 1}, hard_state));
   COPPICE_RETURN_IF_ERROR(wal.Sync());
+  if (forced_.bump > 0) COPPICE_RETURN_IF_ERROR(Bump(wal, store));
   forced_.in_log = true;
   COPPICE_RETURN_IF_ERROR(SaveForced(disk_, MemberFolderOf(options_), forced_));
   COPPICE_LOG(kWarn,
@@ -112,7 +122,40 @@ Status NewCluster::Begin(std::uint64_t new_id, const Cluster& cluster,
   forced_.self = cluster.self;
   forced_.members = *members;
   forced_.in_log = false;
+  forced_.bump = options_.bump_revision;
+  forced_.bumped_revision = 0;
   return SaveForced(disk_, MemberFolderOf(options_), forced_);
+}
+
+// The log is dropped before the revision changes, and never begins at entry 1 again. So whichever
+// release starts after a crash, no other node can replay the log to a different revision.
+Status NewCluster::Bump(wal::Wal& wal, mvcc::Store& store) {
+  if (const Status applied = ApplyWholeLog(wal, store); !applied.ok()) {
+    return MakeStatus(applied.code(), fmt::format("--force-new-cluster cannot apply the log: {}",
+                                                  MessageOf(applied)));
+  }
+  COPPICE_RETURN_IF_ERROR(wal.Restart(wal.last_index()));
+  emptied_log_ = true;
+  Revision revision = 0;
+  mvcc::AttachmentPtr attachment;
+  store.Visit([&](const mvcc::ReadView& view) {
+    revision = view.revision;
+    attachment = view.attachment;
+  });
+  if (attachment != nullptr ? mvcc::IsAttached(attachment) : !options_.attach.endpoints.empty()) {
+    COPPICE_LOG(kInfo, "--force-new-cluster: an attached cluster keeps etcd's revisions");
+    return OkStatus();
+  }
+  if (forced_.bumped_revision == 0) {
+    forced_.bumped_revision = revision + forced_.bump;
+    COPPICE_RETURN_IF_ERROR(SaveForced(disk_, MemberFolderOf(options_), forced_));
+  }
+  COPPICE_RETURN_IF_ERROR(BumpRevision(store, forced_.bumped_revision));
+  COPPICE_LOG(kWarn,
+              "--force-new-cluster: raised the revision by {} to {} and marked the history as "
+              "compacted, so that clients read everything again",
+              forced_.bump, forced_.bumped_revision);
+  return OkStatus();
 }
 
 std::optional<replica::Membership> MembersAlone(const replica::Membership& before,

@@ -6,6 +6,7 @@
 #include "common/base/entry.h"
 #include "common/base/status.h"
 #include "common/io/disk/disk.h"
+#include "common/mvcc/store.h"
 #include "common/raft/types.h"
 #include "common/replica/membership.h"
 #include "common/wal/wal.h"
@@ -20,8 +21,9 @@ namespace coppice::voter {
 // cluster has another id, so that nothing of the old one takes it for its own
 // (docs/internals/adr/0027-new-clusters.md).
 //
-// First the file `forced` names the new cluster, then the log gets its configuration. A start that
-// was killed between the two is completed by the next one, with or without the flag.
+// First the file `forced` names the new cluster, then the log gets its configuration, and then the
+// revision is raised above those of the lost writes. A start that was killed on the way is
+// completed by the next one, with or without the flag.
 //
 // Thread: main's, while the voter opens its directory, before anything is served.
 class NewCluster {
@@ -36,15 +38,21 @@ class NewCluster {
   // If it does, or if a start before this one was interrupted: makes `cluster` the new one, and
   // appends its configuration to the log and to `boot`. `new_id` is random. FailedPrecondition:
   // this voter's log says that it was removed; nothing was changed.
-  Status Make(std::uint64_t new_id, Cluster& cluster, raft::BootState& boot, wal::Wal& wal);
+  Status Make(std::uint64_t new_id, Cluster& cluster, raft::BootState& boot, wal::Wal& wal,
+              mvcc::Store& store);
+  // Whether Make has applied the whole log and emptied it. The store must then be opened again, and
+  // of `boot` only the hard state and the last index still hold.
+  bool emptied_log() const { return emptied_log_; }
 
  private:
   Status Begin(std::uint64_t new_id, const Cluster& cluster, const raft::BootState& boot);
+  Status Bump(wal::Wal& wal, mvcc::Store& store);
 
   const VoterOptions& options_;
   io::Disk& disk_;
   Forced forced_;
   bool due_ = false;
+  bool emptied_log_ = false;
 };
 
 // The members of the cluster that `self` begins alone, when these were those before. Nothing if

@@ -3,10 +3,13 @@
 #include <gtest/gtest.h>
 
 #include "common/io/testing/memory_disk.h"
+#include "common/mvcc/memory_engine.h"
+#include "common/mvcc/stamps/stamp_row.h"
 #include "common/raft/core.h"
 #include "voter/bootstrap/boot.h"
 #include "voter/membership/directories.h"
 #include "voter/membership/member_rules.h"
+#include "voter/membership/outdated.h"
 
 namespace coppice::voter {
 namespace {
@@ -16,9 +19,14 @@ using Operation = io::MemoryDisk::Operation;
 constexpr const char* kFolder = "v1/member";
 constexpr std::uint64_t kNewId = 0x77;
 
+std::string PutCommand() {
+  return mvcc::EncodeCommand(mvcc::PutOp{"k", "v"});
+}
+
 struct StartedVoter {
   Cluster cluster;
   raft::BootState boot;
+  Index first_index;  // of the log
   bool alone() const { return NewestMembers(boot).members.size() == 1; }
 };
 
@@ -32,6 +40,7 @@ class NewClusterTest : public testing::Test {
       options_.initial_cluster.emplace_back(name, api::Url{name, 2380});
     }
     options_.advertise_peer_urls = {{"v1", 2380}};
+    options_.bump_revision = 0;
   }
   void SetUp() override {
     MakeFolder(disk_);
@@ -45,7 +54,7 @@ class NewClusterTest : public testing::Test {
   void Fill(io::MemoryDisk& disk) {
     std::vector<EntryPtr> entries;
     for (std::uint64_t i = 1; i <= 3; ++i) {
-      entries.push_back(Entry::Make(Term(4), Index(i), RecordKind::kCommand, "x"));
+      entries.push_back(Entry::Make(Term(4), Index(i), RecordKind::kCommand, PutCommand()));
     }
     Append(disk, entries);
   }
@@ -71,25 +80,38 @@ class NewClusterTest : public testing::Test {
         recovered);
   }
 
-  // What a voter does as it opens its directory (Voter::OpenState), with a state that was not
-  // saved.
+  std::unique_ptr<mvcc::Store> OpenStore() {
+    auto store = mvcc::Store::Open(std::make_unique<mvcc::MemoryEngine>(rows_), {}).value();
+    store->Quiesce(0, /*blocking=*/true);
+    return store;
+  }
+  static mvcc::ReadView ViewOf(const mvcc::Store& store) {
+    mvcc::ReadView copy;
+    store.Visit([&copy](const mvcc::ReadView& view) { copy = view; });
+    return copy;
+  }
+
+  // What a voter does as it opens its directory (Voter::OpenState).
   StatusOr<StartedVoter> Start(io::MemoryDisk& disk, bool flag) {
     options_.force_new_cluster = flag;
     StartedVoter started;
     COPPICE_ASSIGN_OR_RETURN(started.cluster, ClusterOf(options_, disk));
     NewCluster new_cluster(options_, disk);
     COPPICE_RETURN_IF_ERROR(new_cluster.TakeFlag());
-    BootLog boot(Index(0), Term(0), 1U << 20);
+    const auto store = OpenStore();
+    BootLog boot(ViewOf(*store).applied, ViewOf(*store).term, 1U << 20);
     wal::Recovered recovered;
     COPPICE_ASSIGN_OR_RETURN(const auto wal, OpenLog(disk, started.cluster, recovered, &boot));
     started.boot = boot.Finish(recovered, ConfigurationOf(started.cluster.members));
-    COPPICE_RETURN_IF_ERROR(new_cluster.Make(new_id_, started.cluster, started.boot, *wal));
+    COPPICE_RETURN_IF_ERROR(new_cluster.Make(new_id_, started.cluster, started.boot, *wal, *store));
+    started.first_index = wal->first_index();
     return started;
   }
   StartedVoter MustStart(bool flag) { return Start(disk_, flag).value(); }
 
   VoterOptions options_;
   io::MemoryDisk disk_;
+  std::shared_ptr<mvcc::MemoryDisk> rows_ = std::make_shared<mvcc::MemoryDisk>();
   std::uint64_t new_id_ = kNewId;
 };
 
@@ -112,7 +134,7 @@ TEST_F(NewClusterTest, AllThatTheLogHasIsCommittedByTheOnlyMemberThatIsLeft) {
   core.Step(core.NextDeadline(), raft::Appended{core.status().term, core.status().last_index},
             output);
   ASSERT_EQ(output.apply.size(), 3U + 1U + 1U) << "its own, the members', and its first as leader";
-  for (std::size_t i = 0; i < 3; ++i) EXPECT_EQ(output.apply[i]->payload(), "x");
+  for (std::size_t i = 0; i < 3; ++i) EXPECT_EQ(output.apply[i]->payload(), PutCommand());
 }
 
 TEST_F(NewClusterTest, AFlagThatStaysOnCountsOnce) {
@@ -215,6 +237,128 @@ TEST_F(NewClusterTest, ACrashAtAnyStepLeavesOneOfTheTwo) {
   }
   EXPECT_GT(went_on, 0);
   EXPECT_GT(failed, went_on);
+}
+
+constexpr Revision kBump = 1000;
+constexpr Revision kLogged = 4;  // the revision after the log's three puts
+
+class BumpTest : public NewClusterTest {
+ protected:
+  BumpTest() { options_.bump_revision = kBump; }
+
+  // The durable revision and compaction revision.
+  std::pair<Revision, Revision> Revisions() {
+    rows_->Crash();
+    const mvcc::ReadView view = ViewOf(*OpenStore());
+    return {view.revision, std::max<Revision>(view.compact_revision, 0)};
+  }
+  static std::pair<Revision, Revision> BumpedBy(Revision bump) {
+    return {kLogged + bump, kLogged + bump};
+  }
+};
+
+TEST_F(BumpTest, FollowsTheWholeLogWhichNobodyCanReplayAfterwards) {
+  const StartedVoter started = MustStart(true);
+  EXPECT_EQ(Revisions(), BumpedBy(kBump));
+  EXPECT_EQ(started.first_index, started.boot.last_index + 1);
+  EXPECT_EQ(ViewOf(*OpenStore()).applied, started.boot.last_index);
+}
+
+TEST_F(BumpTest, IsNotRepeatedByLaterStarts) {
+  for (const bool flag : {true, true, false, true}) {
+    MustStart(flag);
+    EXPECT_EQ(Revisions(), BumpedBy(kBump));
+  }
+}
+
+TEST_F(BumpTest, ZeroKeepsTheLog) {
+  options_.bump_revision = 0;
+  EXPECT_EQ(MustStart(true).first_index, Index(1));
+  EXPECT_EQ(Revisions().second, 0);
+}
+
+TEST_F(BumpTest, LeavesNoStampRowButKeepsTheNewestTime) {
+  constexpr auto kMeta = mvcc::KvEngine::Family::kMeta;
+  mvcc::StampTime time;
+  time.time = 5 * kSecond;
+  std::string head;
+  mvcc::PutStampTime(head, time);
+  mvcc::StampRow row;
+  row.Add(2, time, "source", "user");
+  std::vector<mvcc::KvEngine::Write> rows = {
+      {kMeta, std::string(mvcc::kStampHeadKey), head + row.bytes()}};
+  for (int i = 0; i < 5000; ++i) rows.push_back({kMeta, mvcc::StampRowKey(i), row.bytes()});
+  ASSERT_TRUE(OpenStore()->engine()->Apply(rows).ok());
+  MustStart(true);
+  const auto store = OpenStore();
+  EXPECT_EQ(store->GetMeta(mvcc::kStampHeadKey).value(), head);
+  int left = 0;
+  ASSERT_TRUE(store->ScanMeta(mvcc::kStampRowPrefix, [&left](auto, auto) { ++left; }).ok());
+  EXPECT_EQ(left, 0);
+}
+
+TEST_F(BumpTest, SparesAnAttachedClusterUntilItsCutover) {
+  for (const auto mode : {mvcc::AttachMode::kFollowing, mvcc::AttachMode::kOwn}) {
+    io::MemoryDisk disk;
+    MakeFolder(disk);
+    rows_ = std::make_shared<mvcc::MemoryDisk>();
+    mvcc::AttachOp attach;
+    attach.state.mode = mode;
+    Append(disk,
+           {Entry::Make(Term(4), Index(1), RecordKind::kCommand, mvcc::EncodeCommand(attach))});
+    ASSERT_TRUE(Start(disk, true).ok());
+    EXPECT_EQ(Revisions().first, mode == mvcc::AttachMode::kOwn ? 1 + kBump : 1);
+  }
+}
+
+TEST_F(BumpTest, AFailedStartIsCompletedWithItsOwnAmountUnlessTheFlagIsGivenAgain) {
+  for (const bool flag : {false, true}) {
+    io::MemoryDisk disk;
+    MakeFolder(disk);
+    Fill(disk);
+    rows_ = std::make_shared<mvcc::MemoryDisk>();
+    OpenStore();
+    rows_->SetFailure(MakeStatus(StatusCode::kResourceExhausted, "the disk is full"));
+    options_.bump_revision = kBump;
+    MarkOutdated(disk, "v1");
+    ASSERT_FALSE(Start(disk, true).ok());
+    EXPECT_FALSE(IsMarkedOutdated(disk, "v1")) << "it would refuse the next start";
+    rows_->SetFailure(OkStatus());
+    options_.bump_revision = 7;
+    ASSERT_TRUE(Start(disk, flag).ok());
+    EXPECT_EQ(Revisions(), BumpedBy(flag ? 7 : kBump));
+  }
+}
+
+TEST_F(BumpTest, HappensExactlyOnceAfterACrashAtAnyStep) {
+  int crashes_after_bump = 0;
+  for (const Operation operation : {Operation::kOpen, Operation::kWrite, Operation::kSync,
+                                    Operation::kRename, Operation::kSyncDirectory}) {
+    for (std::uint64_t n = 1; n < 100; ++n) {
+      SCOPED_TRACE(testing::Message() << "operation " << static_cast<int>(operation) << " #" << n);
+      io::MemoryDisk disk;
+      MakeFolder(disk);
+      Fill(disk);
+      rows_ = std::make_shared<mvcc::MemoryDisk>();
+      disk.FailNth(operation, n, MakeStatus(StatusCode::kInternal, "the disk"));
+      if (Start(disk, true).ok()) break;
+      disk.ClearFaults();
+      Rng rng(n);
+      disk.Crash(rng);
+      if (Revisions().first > kLogged) {
+        ++crashes_after_bump;
+        wal::Recovered recovered;
+        ASSERT_TRUE(OpenLog(disk, ClusterOf(options_, disk).value(), recovered, nullptr).ok());
+        EXPECT_GT(recovered.first_index, Index(3));
+      }
+      const auto without = Start(disk, false);
+      ASSERT_TRUE(without.ok()) << without.status();
+      EXPECT_EQ(Revisions().first, without->cluster.id == kNewId ? kLogged + kBump : 1);
+      ASSERT_TRUE(Start(disk, true).ok());
+      EXPECT_EQ(Revisions(), BumpedBy(kBump));
+    }
+  }
+  EXPECT_GT(crashes_after_bump, 0);
 }
 
 }  // namespace

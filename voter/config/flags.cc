@@ -121,6 +121,10 @@ void AddFlags(process::CommandLine& line, VoterOptions& options, Raw& raw) {
   line.Switch(
       "--force-new-cluster", options.force_new_cluster,
       "Start a one-member cluster from this voter's data, after a permanent loss of quorum");
+  // Some JSON clients print only 14 digits of a revision.
+  line.NumberIn<std::int64_t>("--bump-revision", options.bump_revision, 0, 10'000'000'000'000,
+                              "With --force-new-cluster: add this to the revision and mark it "
+                              "compacted; 0 keeps revisions and history");
   line.Text("--initial-cluster-token", options.cluster_token,
             "Keeps clusters with equal addresses apart");
   line.NumberIn<std::int64_t>("--heartbeat-interval", raw.heartbeat_ms, 1, 60'000,

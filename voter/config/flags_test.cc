@@ -96,6 +96,14 @@ TEST(VoterFlags, FlagsWithoutTheirEffectAreAcceptedWithAWarning) {
   }
 }
 
+TEST(VoterFlags, AForcedClusterBumpsTheRevisionWithinFourteenDigits) {
+  EXPECT_EQ(Parsed({"--force-new-cluster"}).options.bump_revision, 1'000'000'000);
+  EXPECT_EQ(Parsed({"--bump-revision=0"}).options.bump_revision, 0);
+  for (const char* flag : {"--bump-revision=-1", "--bump-revision=100000000000000"}) {
+    EXPECT_THAT(Parsed({flag}).error, HasSubstr("--bump-revision")) << flag;
+  }
+}
+
 TEST(VoterFlags, SizesTakeUnits) {
   const Variable cache("ETCD_VALUE_CACHE_BYTES", "1.5Gi");
   const Parsed parsed({"--quota-backend-bytes=8GiB", "--memory-budget", "500 MB",

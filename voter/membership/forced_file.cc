@@ -14,6 +14,9 @@ constexpr std::uint64_t kForcedMagic = 0x3163726f66434301;  // and the format's 
 constexpr std::size_t kForcedBytesMax = 1U << 20;
 constexpr std::uint8_t kFlagWasOn = 1;
 constexpr std::uint8_t kInLog = 2;
+// These follow the members' own fields, where older releases skip them.
+constexpr std::uint32_t kBumpField = 100;
+constexpr std::uint32_t kBumpedRevisionField = 101;
 
 bool DecodeForced(std::string_view bytes, Forced& out) {
   const auto body = CheckedBody(kForcedMagic, bytes);
@@ -27,6 +30,8 @@ bool DecodeForced(std::string_view bytes, Forced& out) {
   out.flag_was_on = (bits & kFlagWasOn) != 0;
   out.in_log = (bits & kInLog) != 0;
   out.self = NodeId(self);
+  out.bump = static_cast<Revision>(VarintFieldOf(members, kBumpField));
+  out.bumped_revision = static_cast<Revision>(VarintFieldOf(members, kBumpedRevisionField));
   return whole && replica::DecodeMembership(members, out.members);
 }
 
@@ -55,6 +60,10 @@ Status SaveForced(io::Disk& disk, const std::string& folder, const Forced& force
   PutLe(body, forced.files_cluster);
   PutLe(body, forced.self.value());
   body += replica::EncodeMembership(forced.members);
+  if (!forced.in_log) {
+    PutIntField(body, kBumpField, static_cast<std::uint64_t>(forced.bump));
+    PutIntField(body, kBumpedRevisionField, static_cast<std::uint64_t>(forced.bumped_revision));
+  }
   return io::ReplaceFile(disk, folder + "/forced", WithChecksum(kForcedMagic, body));
 }
 

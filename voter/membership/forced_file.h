@@ -24,7 +24,11 @@ struct Forced {
   std::uint64_t files_cluster = 0;
   NodeId self;
   replica::Membership members;  // when it began; later ones are in the state
-  bool in_log = false;          // the log has them; until then each start writes them there
+  bool in_log = false;          // the log has them, and the bump is done; else each start retries
+
+  // Until `in_log`: what is to be added to the revision, and the sum once the log is applied.
+  Revision bump = 0;
+  Revision bumped_revision = 0;
 };
 
 // Without a file: nothing was forced. DataLoss: it is damaged.

@@ -3,21 +3,19 @@
 #include <fmt/format.h>
 
 #include <algorithm>
-#include <span>
 #include <string>
 #include <utility>
 #include <vector>
 
 #include "common/base/log.h"
 #include "common/base/mutant.h"
-#include "common/node/snapshot/snapshot_writer.h"
+#include "common/node/snapshot/replay_entries.h"
 #include "common/state/machine.h"
 
 namespace coppice::node {
 namespace {
 
 constexpr std::size_t kReplayFilesMax = 4;  // in one task of the worker
-constexpr std::size_t kReplayRowsMax = 4096;
 // So few files are left to the voters, whose logs have at least 64 MiB.
 constexpr std::size_t kFilesLeftMax = 4;
 constexpr Micros kLosingAfter = 15 * kSecond;
@@ -54,22 +52,7 @@ StatusOr<std::vector<EntryPtr>> ReadSpoolFile(io::Disk& disk, const std::string&
 Status ReplaySpoolFile(io::Disk& disk, const std::string& path, state::Machine& machine) {
   mvcc::Store& store = machine.store();
   COPPICE_ASSIGN_OR_RETURN(const auto entries, ReadSpoolFile(disk, path, AppliedBy(store).index));
-  for (std::span<const EntryPtr> rest = entries; !rest.empty();) {
-    const auto next = rest.first(std::min(rest.size(), kReplayRowsMax));
-    const mvcc::ApplyInput input{.entries = next.first(state::Machine::BatchSize(next)),
-                                 .wanted_last = Index(0),
-                                 .rows_max = kReplayRowsMax,
-                                 .keeps_memory_limit = true};
-    state::Machine::Output out;
-    COPPICE_RETURN_IF_ERROR(RetryStalls(*store.engine(), [&] {
-      store.upkeep().SkipCompactionHashes();
-      while (store.upkeep().TrimValues() || store.upkeep().CollectGarbage()) {
-      }
-      return machine.Apply(input, out);
-    }));
-    machine.Took(out);
-    rest = rest.subspan(out.store.applied + 1 - rest.front()->index());
-  }
+  COPPICE_RETURN_IF_ERROR(ReplayEntries(entries, machine));
   return disk.Remove(path);
 }
 

@@ -185,6 +185,7 @@ def replace_and_recover(block, shell):
     status = shell.run_all(block("disaster-recovery", "endpoint status"))
     assert status.count("RaftAppliedIndex") == 2, status
     shell.stop(v1)
+    shell.run_all(block("disaster-recovery", "survivor.db"))
     shell.serve(*block("disaster-recovery", "--force-new-cluster"))
     assert "world" in shell.run("etcdctl_at 10.0.0.1 get hello"), "the survivor has the key"
 

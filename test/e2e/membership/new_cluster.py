@@ -13,10 +13,11 @@ import harness
 from harness import coppicectl, etcdctl
 from cluster import gateway
 from cluster.gateway import b64
-from support import releases
+from support import quiet, recovery, releases
 from support.operations import local, members
 
 FOLLOW_S = 60  # it takes them about 15
+BUMP = 1_000_000_000
 
 
 def ask(endpoint, *words):
@@ -75,23 +76,33 @@ class Followers:
             assert "another cluster" in said, said
 
 
-def survivor_goes_on(cluster):
+def survivor_goes_on(cluster, revisions):
+    """The survivor crashes before it has flushed its store. The learner and the proxy see a write that it lacks."""
+    lease = releases.grant(cluster, "p1", 600)
+    etcdctl(cluster.node("p1").client, "put", "leased", "v", f"--lease={lease}")
     releases.read_lease(cluster, "p1", "add", "config/")
     releases.read_lease(cluster, "p1", "duration", "1500ms")
     etcdctl(cluster.node("p1").client, "put", "config/colour", "blue")
     for i in range(50):
         etcdctl(cluster.node("p1").client, "put", "kept", str(i))
     followers = Followers(cluster)
+    revisions["kept"] = followers.old["revision"]
+    cluster.kill("v1")
+    recovery.put(cluster, "v2", "lost")
+    recovery.follow(cluster, "lost")
+    revisions["lost"] = harness.eventually(lambda: header(cluster.node("l1").client))["revision"]
     for name in ("v2", "v3"):
         cluster.kill(name)
-    cluster.stop(["v1"])
     cluster.config["extra"] = {"voter": ["--force-new-cluster"]}
     cluster.start("v1")
     cluster.wait_ready(["v1"])
     endpoint = cluster.node("v1").client
     assert "49" in etcdctl(endpoint, "get", "kept")
     assert [m["name"] for m in members(endpoint).values()] == ["v1"]
+    revisions["forced"] = harness.eventually(lambda: header(endpoint))["revision"]
+    assert "leased" in etcdctl(endpoint, "lease", "timetolive", lease, "--keys")
     followers.follow()
+    assert recovery.value(cluster, "l1") == ""
     assert releases.read_lease_list(cluster, "p1") == {"duration_ms": 1500, "prefixes": ["config/"]}
     harness.eventually(lambda: releases.leased_read(cluster, "l1", "config/colour") == ("leased", "blue"), FOLLOW_S)
 
@@ -112,7 +123,32 @@ def the_left_behind_are_told(cluster):
     cluster.config["names"].append(local(cluster, "add-voter"))
 
 
+def no_revision_is_reused(cluster, revisions):
+    """A watch that saw the lost write is canceled, even for a range that is quiet in the new cluster."""
+    assert revisions["forced"] == revisions["kept"] + BUMP, revisions
+    names = [node.name for node in cluster.nodes()]
+    for turn in ("before", "after"):
+        for name in names:
+            assert quiet.outcome(cluster, name, f"{turn}/lost/{name}/", revisions["lost"] + 1) == "compacted", name
+            assert quiet.outcome(cluster, name, f"{turn}/{name}/", revisions["forced"] + 1) == "served", name
+        quiet.compact(cluster)
+    written = quiet.put(cluster, "k")
+    assert {harness.eventually(lambda: header(cluster.node(name).client))["revision"] for name in names} == {written}
+
+
+def the_bump_is_optional():
+    with harness.coppice(3) as cluster:
+        first = quiet.put(cluster, "k")
+        last = quiet.delete(cluster, "k")
+        cluster.stop(["v1", "v2", "v3"])
+        recovery.start(cluster, ["v1"], "--force-new-cluster", "--bump-revision=0")
+        cluster.wait_ready(["v1"])
+        past = releases.ctl(cluster, "v1", "get", "k", f"--rev={first}")
+        assert (past["count"], past["header"]["revision"]) == (1, last), past
+
+
 def flag_stays_on(cluster):
+    written = quiet.put(cluster, "k")
     before = harness.eventually(lambda: header(cluster.node("v2").client))["cluster_id"]
     cluster.config["extra"] = {"voter": ["--force-new-cluster"]}
     cluster.stop(["v1"])
@@ -121,6 +157,7 @@ def flag_stays_on(cluster):
     assert "--force-new-cluster has no effect" in cluster.log_text("v1")
     assert len(members(cluster.node("p1").client)) == 3
     assert harness.eventually(lambda: header(cluster.node("v1").client))["cluster_id"] == before
+    assert releases.ctl(cluster, "v1", "get", "k", f"--rev={written}")["header"]["revision"] == written
 
 
 def restore(cluster, backup):
@@ -172,9 +209,12 @@ def same_backup_again(cluster, backup):
 def main():
     results = harness.Results()
     with harness.coppice(3, 1, 1) as cluster:
-        if results.case("a survivor is made a cluster of its own", survivor_goes_on, cluster):
+        revisions = {}
+        if results.case("a survivor is made a cluster of its own", survivor_goes_on, cluster, revisions):
             results.case("who was left behind is told so, and may join", the_left_behind_are_told, cluster)
+            results.case("no revision of a lost write is reused", no_revision_is_reused, cluster, revisions)
             results.case("the flag stays on and removes nobody", flag_stays_on, cluster)
+    results.case("--bump-revision=0 keeps revisions and history", the_bump_is_optional)
     with harness.coppice(3, 1, 1) as cluster, tempfile.TemporaryDirectory(prefix="coppice-restored-") as folder:
         backup = os.path.join(folder, "backup.db")
         if results.case("a backup takes the place of a cluster in use", backup_takes_its_place, cluster, backup):

@@ -29,7 +29,9 @@ std::optional<Histories::Write> Histories::FindState(Revision revision, const Ke
     Keys expected;
     Write write;
     for (Revision next = 2; next <= revision; ++next) {
-      write = {AuthorOf(id, next), next};
+      const Id author = AuthorOf(id, next);
+      if (next - all_[author].bump <= all_[author].fork && author > 0) continue;
+      write = {author, next};
       expected[write.Key()] = write.Value();
     }
     if (keys == expected) return write;

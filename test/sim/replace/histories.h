@@ -13,9 +13,9 @@
 namespace coppice::sim {
 
 // Histories is the oracle of a run whose voters are replaced. Histories are numbered in order, and
-// each shares a prefix with its predecessor. Every revision is one put, whose key and value follow
-// from the revision and from its author, the history that wrote it. An answer therefore shows which
-// histories it can have come from. Pure.
+// each shares a prefix with its predecessor. Every revision that is not skipped is one put, whose
+// key and value follow from the revision and from its author, the history that wrote it. An answer
+// therefore shows which histories it can have come from. Pure.
 class Histories {
  public:
   using Id = std::size_t;
@@ -27,6 +27,7 @@ class Histories {
     Time began = 0;
     bool auth = false;  // is enabled before the first write, with a password of its own
     Revision fork = 1;  // the last revision that it shares with its predecessor
+    Revision bump = 0;  // the number of revisions after `fork` that it skips
     Revision acknowledged = 1;
     std::string token{};
   };

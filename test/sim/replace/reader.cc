@@ -41,6 +41,9 @@ class HistoryReader::Watcher final : public CallEvents {
     etcdserverpb::WatchRequest request;
     SelectAllKeys(*request.mutable_create_request());
     request.mutable_create_request()->set_start_revision(next_);
+    // A watch may start at the raised revision, which has no event.
+    const Histories::History& newest = histories_[histories_.newest()];
+    if (newest.bump > 0 && next_ - newest.bump == newest.fork) ++next_;
     call_ = owner_.world_.Open(owner_.endpoint_, options, *this);
     call_->Send(request.SerializeAsString());
   }

@@ -188,9 +188,9 @@ class ReplaceWorld {
 
   // --- Faults.
 
-  void BeginHistory(Revision fork, bool forced = false) {
+  void BeginHistory(Revision fork, bool forced = false, Revision bump = 0) {
     const bool auth = auth_ < 0 ? rng_.Chance(0.5) : auth_ != 0;
-    histories_.Begin({.began = now(), .auth = auth, .fork = fork});
+    histories_.Begin({.began = now(), .auth = auth, .fork = fork, .bump = bump});
     Note(auth ? "histories-with-auth" : "histories-without-auth");
     RunFor(rng_.Between(0, rng_.Chance(0.15) ? 12 * kSecond : kSecond));
     const Micros spread = rng_.Chance(0.2) ? 3 * kSecond : kReplacePoll;
@@ -317,9 +317,14 @@ class ReplaceWorld {
     Note("voters-returning");
     for (Machine& voter : voters_) voter.Kill(/*power_loss=*/false, rng_);
     Machine& forced = voters_.front();
-    forced.change_flags = [](voter::VoterOptions& options) { options.force_new_cluster = true; };
+    // The oracle walks over every revision, so the bump is small.
+    const Revision bump = rng_.Chance(0.25) ? 0 : rng_.Between(1, 100);
+    forced.change_flags = [bump](voter::VoterOptions& options) {
+      options.force_new_cluster = true;
+      options.bump_revision = bump;
+    };
     writer_->UseFirstVoterOnly();
-    BeginHistory(Histories::kForkUnknown, /*forced=*/true);
+    BeginHistory(Histories::kForkUnknown, /*forced=*/true, bump);
     Write(3);
     AwaitFollowers();
     AwaitWriter();

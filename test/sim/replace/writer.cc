@@ -78,8 +78,8 @@ void HistoryWriter::OnAnswer(const Status& status, const std::string& response) 
   }
   Histories::History& history = histories_.current();
   if (method == kRange) {
-    history.fork = static_cast<Revision>(VarintFieldOf(BytesFieldOf(response, 1), 3));
-    history.acknowledged = history.fork;
+    history.acknowledged = static_cast<Revision>(VarintFieldOf(BytesFieldOf(response, 1), 3));
+    history.fork = history.acknowledged - history.bump;
   }
   if (method == kAuthenticate) history.token = BytesFieldOf(response, 2);
   if (method == kTxn) ++history.acknowledged;
