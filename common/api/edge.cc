@@ -12,21 +12,9 @@
 #include "common/api/own_writes.h"
 #include "common/api/request_stream.h"
 #include "common/api/traced_request.h"
-#include "common/api/wire/ownership.h"
-#include "common/api/wire/parse.h"
 
 namespace coppice::api {
 namespace {
-
-void MakeOwnershipReadLinearizable(Request& request) {
-  Consistency& consistency = request.consistency;
-  if (WithoutLease(consistency.mode) == ReadMode::kLinearizable) return;
-  const bool decides = request.method == Method::kRange ? RangeDecidesOwnership(request.bytes)
-                                                        : TxnDecidesOwnership(request.bytes);
-  if (!decides) return;
-  consistency.mode = ReadMode::kLinearizable;
-  consistency.max_staleness.reset();
-}
 
 // Clients' own recipes release a lock or resign with DeleteRange or Txn.
 bool MayCleanUp(Method method) {
@@ -79,6 +67,12 @@ class Edge::Stream final : public rpc::CallHandler {
     if (listener.has_namespace()) {
       if (const Status served = CheckServed(listener, info_); !served.ok())
         return call.Finish(served);
+    }
+    // Invalid metadata is refused even where the handler needs none of it.
+    if (!info_.client_streams && call.metadata().any_key) {
+      Consistency unused;
+      const Status valid = ResolveCall(call.metadata(), listener, info_.method, message, unused);
+      if (!valid.ok()) return call.Finish(valid);
     }
     const bool unary = !info_.client_streams && !info_.server_streams;  // it has no OnStart
     if (unary && !edge_.leader_.Add(call)) return;
@@ -195,35 +189,6 @@ void Edge::Expire(Time now) {
   for (const auto& method : requests_) method->Expire(now);
 }
 
-[[gnu::always_inline]] inline Status Edge::Resolve(const rpc::Call& call, Request& request) const {
-  bool serializable = false;
-  if (request.method == Method::kRange) {
-    RangeRouting routing;
-    if (!ScanRangeRouting(request.bytes, routing)) return Malformed("etcdserverpb.RangeRequest");
-    serializable = routing.serializable;
-  } else if (request.method == Method::kTxn) {
-    TxnRouting routing;
-    if (!ScanTxnRouting(request.bytes, routing)) return Malformed("etcdserverpb.TxnRequest");
-    serializable = routing.serializable;
-  } else if (request.method == Method::kMemberList) {
-    serializable = !ScanMemberListLinearizable(request.bytes);
-  }
-  const ListenerDefault& by_listener = DefaultAt(options_.listener_defaults, call.listener());
-  request.listener_default = &by_listener;
-  Status status =
-      ResolveConsistency(call.metadata(), serializable, by_listener, request.consistency);
-  if (!serializable && !by_listener.prefixes.empty()) {
-    LimitToPrefixes(call.metadata(), by_listener, request.method, request.bytes,
-                    request.consistency);
-  }
-  if (request.method != Method::kRange && request.method != Method::kTxn) {
-    request.consistency.mode = WithoutLease(request.consistency.mode);
-  } else if (!serializable) {  // no recipe sets etcd's flag
-    MakeOwnershipReadLinearizable(request);
-  }
-  return status;
-}
-
 [[gnu::always_inline]] inline Status Edge::MakeRequest(const MethodInfo& info, rpc::Call& call,
                                                        std::string_view message,
                                                        Request& out) const {
@@ -233,7 +198,8 @@ void Edge::Expire(Time now) {
   out.origin = call.origin();
   loop_.Doing(ActivityOf(out));
   COPPICE_RETURN_IF_ERROR(CheckSize(info, message.size(), options_.limits));
-  return Resolve(call, out);
+  out.listener_default = &DefaultAt(options_.listener_defaults, call.listener());
+  return ResolveCall(call.metadata(), *out.listener_default, info.method, message, out.consistency);
 }
 
 void Edge::Unary::OnMessage(rpc::Call& call, std::string_view message) {

@@ -65,7 +65,6 @@ class Edge {
 
   Status MakeRequest(const MethodInfo& info, rpc::Call& call, std::string_view message,
                      Request& out) const;
-  Status Resolve(const rpc::Call& call, Request& request) const;
 
   Node& node_;
   Meter* const meter_;

@@ -8,6 +8,8 @@
 
 #include "common/api/duration.h"
 #include "common/api/via.h"
+#include "common/api/wire/ownership.h"
+#include "common/api/wire/parse.h"
 #include "common/api/wire/prefixes.h"
 #include "common/base/crc32c.h"
 #include "common/rpc/server.h"
@@ -184,6 +186,17 @@ Status ApplyMetadata(const rpc::Metadata& metadata, Consistency& out) {
   return CheckBounds(kMetadataNames, out);
 }
 
+bool DefaultCovers(const ListenerDefault& listener, Method method, std::string_view request) {
+  if (listener.prefixes.empty()) return true;
+  if (method == Method::kRange) return RangeIsWithin(request, listener.prefixes);
+  return method == Method::kTxn && TxnIsWithin(request, listener.prefixes);
+}
+
+bool DecidesOwnership(Method method, std::string_view request) {
+  if (method == Method::kRange) return RangeDecidesOwnership(request);
+  return method == Method::kTxn && TxnDecidesOwnership(request);
+}
+
 Status DecodeKey(std::string_view option, std::string_view value, std::string& out) {
   if (value.empty()) {
     return Invalid(fmt::format("{} is empty; leave it out to cover all keys", option));
@@ -326,14 +339,33 @@ Status ResolveConsistency(const rpc::Metadata& metadata, bool serializable,
   return metadata.any_key ? ApplyMetadata(metadata, out) : OkStatus();
 }
 
-void LimitToPrefixes(const rpc::Metadata& metadata, const ListenerDefault& listener_default,
-                     Method method, std::string_view request, Consistency& out) {
-  const std::vector<std::string>& prefixes = listener_default.prefixes;
-  if (prefixes.empty() || !metadata.values[kConsistencyKey].empty()) return;
-  if (method == Method::kRange && RangeIsWithin(request, prefixes)) return;
-  if (method == Method::kTxn && TxnIsWithin(request, prefixes)) return;
-  out.mode = ReadMode::kLinearizable;
-  out.max_staleness.reset();
+Status ResolveCall(const rpc::Metadata& metadata, const ListenerDefault& listener, Method method,
+                   std::string_view request, Consistency& out) {
+  const bool may_lease = method == Method::kRange || method == Method::kTxn;
+  if (method == Method::kRangeStream) method = Method::kRange;
+  bool serializable = method == Method::kSnapshot;
+  if (method == Method::kRange) {
+    RangeRouting routing;
+    if (!ScanRangeRouting(request, routing)) return Malformed("etcdserverpb.RangeRequest");
+    serializable = routing.serializable;
+  } else if (method == Method::kTxn) {
+    TxnRouting routing;
+    if (!ScanTxnRouting(request, routing)) return Malformed("etcdserverpb.TxnRequest");
+    serializable = routing.serializable;
+  } else if (method == Method::kMemberList) {
+    serializable = !ScanMemberListLinearizable(request);
+  }
+  Status status = ResolveConsistency(metadata, serializable, listener, out);
+  if (!may_lease) out.mode = WithoutLease(out.mode);
+  // The flag holds for all keys, and no lock recipe sets it.
+  if (serializable || out.mode == ReadMode::kLinearizable) return status;
+  const bool by_default = metadata.values[kConsistencyKey].empty();
+  if ((by_default && !DefaultCovers(listener, method, request)) ||
+      (out.mode != ReadMode::kLeased && DecidesOwnership(method, request))) {
+    out.mode = ReadMode::kLinearizable;
+    out.max_staleness.reset();
+  }
+  return status;
 }
 
 Status ParseListenerDefault(std::string_view query, ListenerDefault& out,

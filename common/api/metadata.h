@@ -40,10 +40,13 @@ bool RequiresLeader(const rpc::Metadata& metadata);
 Status ResolveConsistency(const rpc::Metadata& metadata, bool serializable,
                           const Consistency& listener_default, Consistency& out);
 
-// Follows ResolveConsistency for a request without etcd's flag. If its consistency came from a
-// listener's default with prefixes, and it is not a read within them, it becomes linearizable.
-void LimitToPrefixes(const rpc::Metadata& metadata, const ListenerDefault& listener_default,
-                     Method method, std::string_view request, Consistency& out);
+// Resolves the consistency of a call of `method`, whose message is `request`. Beyond
+// ResolveConsistency, it finds etcd's flag in the message, limits a listener's default to its
+// prefixes, and makes the reads that decide who owns a lock linearizable. Only a Range or Txn can
+// be leased. A Snapshot counts as having etcd's flag, because backups must work without a quorum.
+// Fails as ResolveConsistency does, or with Malformed.
+Status ResolveCall(const rpc::Metadata& metadata, const ListenerDefault& listener, Method method,
+                   std::string_view request, Consistency& out);
 
 // A listener's default from its URL's query: "consistency=bounded&max-staleness=500ms&prefix=/a/".
 // Empty: linearizable. `prefix` may be repeated. It and `namespace` are percent-decoded.

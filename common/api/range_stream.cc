@@ -266,19 +266,13 @@ class RangeStream::Pages final : private OwnAnswers {
 };
 
 void RangeStream::OnMessage(rpc::Call& call, std::string_view message) {
-  RangeRouting routing;
+  const ListenerDefault& by_listener = DefaultAt(listener_defaults_, call.listener());
   Consistency consistency;
   Status status = Check(message);
-  if (status.ok() && !ScanRangeRouting(message, routing)) status = Malformed("RangeRequest");
-  const ListenerDefault& by_listener = DefaultAt(listener_defaults_, call.listener());
   if (status.ok()) {
-    status = ResolveConsistency(call.metadata(), routing.serializable, by_listener, consistency);
+    status = ResolveCall(call.metadata(), by_listener, Method::kRangeStream, message, consistency);
   }
   if (!status.ok()) return call.Finish(status);
-  if (!routing.serializable) {
-    LimitToPrefixes(call.metadata(), by_listener, Method::kRange, message, consistency);
-  }
-  consistency.mode = WithoutLease(consistency.mode);
   auto* const pages = new Pages(*this, call, consistency, by_listener.key_namespace);
   call.context = pages;
   if (const Status begun = pages->Begin(message); !begun.ok()) call.Finish(begun);

@@ -120,14 +120,16 @@ class SnapshotStream::FileReplier final : public Replier {
   bool answered_ = false;
 };
 
-void SnapshotStream::OnMessage(rpc::Call& call, std::string_view /*message*/) {
-  auto sender = std::make_shared<Sender>(call);
-  call.context = new std::shared_ptr<Sender>(sender);
+void SnapshotStream::OnMessage(rpc::Call& call, std::string_view message) {
   Request request;
   request.method = Method::kSnapshot;
+  const Status valid =
+      ResolveCall(call.metadata(), {}, request.method, message, request.consistency);
+  if (!valid.ok()) return call.Finish(valid);
+  request.consistency.require_leader = false;  // LeaderMonitor enforces it
+  auto sender = std::make_shared<Sender>(call);
+  call.context = new std::shared_ptr<Sender>(sender);
   request.principal = PrincipalOf(call);
-  const bool current = call.metadata().values[kConsistencyKey] == "linearizable";
-  request.consistency.mode = current ? ReadMode::kLinearizable : ReadMode::kSerializable;
   request.deadline = call.deadline();
   request.origin = call.origin();
   auto replier = std::make_unique<FileReplier>(std::move(sender), request);

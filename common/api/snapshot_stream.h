@@ -7,8 +7,8 @@ namespace coppice::api {
 
 // SnapshotStream is etcd's Maintenance/Snapshot on every tier: the node answers with a file
 // (node::BackupService), which leaves in messages of 32 KiB at its client's pace, its hash alone in
-// the last one. The file has what the node has applied, and is current only if the call's
-// coppice-consistency is linearizable. Thread: one loop's. Outlives the server.
+// the last one. The file is as fresh as the call's metadata asks for; a listener's default does
+// not apply. Thread: one loop's. Outlives the server.
 class SnapshotStream final : public StreamHandler {
  public:
   explicit SnapshotStream(Node& node) : node_(node) {}

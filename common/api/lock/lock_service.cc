@@ -11,6 +11,7 @@
 #include "common/api/lock/observer.h"
 #include "common/api/lock/releaser.h"
 #include "common/api/lock/steps.h"
+#include "common/api/metadata.h"
 #include "common/api/methods.h"
 #include "common/api/namespace/lease_scope.h"
 #include "common/api/own_request.h"
@@ -200,15 +201,21 @@ class LockService::Exchange final : public StreamHandler {
       : arena_(arena), translation_(translation) {}
 
   void OnMessage(rpc::Call& call, std::string_view message) override {
+    const ListenerDefault& listener = DefaultAt(arena_.listener_defaults, call.listener());
+    const std::string& prefix = listener.key_namespace;
     std::string request;
-    const std::string& prefix = arena_.NamespaceOf(call);
-    if (const Status status = translation_.ask(message, prefix, request); !status.ok()) {
-      return call.Finish(status);
+    Consistency wanted;
+    Status status = translation_.ask(message, prefix, request);
+    if (status.ok()) {
+      status = ResolveCall(call.metadata(), listener, translation_.method, request, wanted);
     }
+    if (!status.ok()) return call.Finish(status);
     auto* const waiting = new Waiting(call, translation_, prefix.size());
     call.context = waiting;
-    Request asked;
+    Request asked;  // linearizable, because it decides who leads
     asked.method = translation_.method;
+    asked.consistency.min_revision = wanted.min_revision;
+    asked.consistency.session_cluster = wanted.session_cluster;
     asked.principal = PrincipalOf(call);
     asked.origin = call.origin();
     asked.deadline = std::min(call.deadline(), arena_.loop.now() + kDefaultTimeout);

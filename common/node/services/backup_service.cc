@@ -16,6 +16,7 @@ namespace {
 
 constexpr int kBackupsMax = 2;
 constexpr std::size_t kPartBytes = 512U << 10;
+constexpr Micros kRoundAttemptMax = kSecond;
 constexpr Micros kUnreadMax = 60 * kSecond;  // a piece that is ready
 // A replaced store keeps its files and its index, and the node can install no further snapshot.
 constexpr Micros kReplacedStoreKept = 30 * kSecond;
@@ -193,6 +194,29 @@ class BackupService::Measuring final : public SideJob {
   Status status_;
 };
 
+// RoundAttempt goes on with a serializable backup whose ReadIndex round has timed out.
+class BackupService::RoundAttempt final : public api::ForwardingReplier {
+ public:
+  RoundAttempt(BackupService& service, const api::Request& request,
+               std::unique_ptr<api::Replier> client)
+      : ForwardingReplier(std::move(client)), service_(service), request_(request) {}
+
+  void Fail(const Status& status) override {
+    if (status != api::ToStatus(api::EtcdError::kTimeout) || !replier_->IsAwaited()) {
+      return replier_->Fail(status);
+    }
+    // Not as a read, which a learner that lost writes in a crash would hold.
+    if (request_.consistency.min_revision <= service_.state_.view().revision) {
+      return service_.Start(request_, std::move(replier_));
+    }
+    service_.StartWhenFresh(request_, request_, std::move(replier_));
+  }
+
+ private:
+  BackupService& service_;
+  const api::Request request_;
+};
+
 BackupService::BackupService(io::Loop& loop, process::Host* host, StateAccess& state)
     : loop_(loop), state_(state) {
   if (host == nullptr) return;
@@ -205,15 +229,28 @@ void BackupService::Register(MethodTable& table) {
 }
 
 void BackupService::Snapshot(const api::Request& request, std::unique_ptr<api::Replier> replier) {
-  if (request.consistency.mode == ReadMode::kLinearizable) {
-    Question then = [this, now = request](const mvcc::ReadView& /*view*/,
-                                          std::unique_ptr<api::Replier> to,
-                                          const api::Served& /*served*/) mutable {
-      now.consistency.mode = ReadMode::kSerializable;
-      Snapshot(now, std::move(to));
-    };
-    return state_.Read(request, std::move(then), std::move(replier));
+  if (request.consistency.mode != ReadMode::kSerializable) {
+    return StartWhenFresh(request, request, std::move(replier));
   }
+  api::Request round = request;
+  round.consistency.mode = ReadMode::kLinearizable;
+  // Half of a short deadline is left for the backup itself.
+  round.deadline = loop_.now() + std::min(kRoundAttemptMax, (request.deadline - loop_.now()) / 2);
+  StartWhenFresh(request, round,
+                 std::make_unique<RoundAttempt>(*this, request, std::move(replier)));
+}
+
+// `read` has the consistency to wait for, and the deadline of that wait.
+void BackupService::StartWhenFresh(const api::Request& request, const api::Request& read,
+                                   std::unique_ptr<api::Replier> replier) {
+  Question start = [this, request](const mvcc::ReadView& /*view*/, std::unique_ptr<api::Replier> to,
+                                   const api::Served& /*served*/) {
+    Start(request, std::move(to));
+  };
+  state_.Read(read, std::move(start), std::move(replier));
+}
+
+void BackupService::Start(const api::Request& request, std::unique_ptr<api::Replier> replier) {
   if (*backups_ >= kBackupsMax) return replier->Fail(TooManyBackups());
   side_->Add(std::make_unique<Measuring>(*this, request, std::move(replier)), request.origin,
              kSteps);

@@ -15,6 +15,9 @@ namespace coppice::node {
 // moment, and keeps what is erased meanwhile on the disk: so there are few at a time, and one that
 // its client leaves unread for a minute is given up. A backup also fails if the disk needs the
 // space that it holds (ADR 0014), or if it outlasts its store, which a snapshot has replaced.
+//
+// A backup first waits for its consistency, as a read does. A serializable one, which is the
+// default, tries a ReadIndex round for up to a second, and then takes what the node has.
 // Thread: its loop's.
 class BackupService {
  public:
@@ -28,8 +31,12 @@ class BackupService {
   class Measuring;
   class Making;
   class Parts;
+  class RoundAttempt;
 
   void Snapshot(const api::Request& request, std::unique_ptr<api::Replier> replier);
+  void StartWhenFresh(const api::Request& request, const api::Request& read,
+                      std::unique_ptr<api::Replier> replier);
+  void Start(const api::Request& request, std::unique_ptr<api::Replier> replier);
 
   io::Loop& loop_;
   StateAccess& state_;

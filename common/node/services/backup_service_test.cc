@@ -5,6 +5,7 @@
 #include <memory>
 #include <string>
 
+#include "common/api/errors.h"
 #include "common/backup/etcd_reader.h"
 #include "common/mvcc/testing/harness.h"
 #include "common/node/testing/test_client.h"
@@ -21,11 +22,21 @@ class BackupServiceTest : public testing::Test {
     for (int i = 0; i < 20; ++i) h.Put("k" + std::to_string(i), std::string(100'000, 'v'));
     service.Register(methods);
   }
-  void Ask(Client& client) {
+  void Send(Client& client, const Consistency& consistency, Time deadline = kNever) {
     api::Request request;
     request.method = api::Method::kSnapshot;
-    request.consistency.mode = ReadMode::kSerializable;
+    request.consistency = consistency;
+    request.deadline = deadline;
     methods.Handle(request, std::make_unique<TestReplier>(client));
+    Settle(0);
+  }
+  void Ask(Client& client) {
+    Send(client, {.mode = ReadMode::kSerializable, .max_staleness = {}});
+    state.ServeAsked(0);
+    Settle(0);
+  }
+  void Settle(Micros time) {
+    Pass(time);
     Pass(0);
     while (host.Work()) Pass(0);
   }
@@ -60,6 +71,35 @@ TEST_F(BackupServiceTest, MakesTheFileAsItIsRead) {
   EXPECT_EQ(read->Summarize()->keys, 20U);
   client.source = nullptr;
   EXPECT_TRUE(service.idle());
+}
+
+TEST_F(BackupServiceTest, ASerializableBackupTriesARoundForASecondOrHalfOfItsDeadline) {
+  const Consistency serializable{.mode = ReadMode::kSerializable, .max_staleness = {}};
+  Client patient;
+  Client hurried;
+  Send(patient, serializable);
+  Send(hurried, serializable, clock.now + kSecond);
+  EXPECT_GT(core.rounds, 0);
+  Settle(400 * kMillisecond);
+  EXPECT_EQ(hurried.answers, 0);
+  Settle(200 * kMillisecond);
+  EXPECT_NE(hurried.source, nullptr) << hurried.status;
+  EXPECT_EQ(patient.answers, 0);
+  Settle(500 * kMillisecond);
+  EXPECT_NE(patient.source, nullptr) << patient.status;
+}
+
+TEST_F(BackupServiceTest, ABackupIsNeverOlderThanItsConsistencyAllows) {
+  for (const Consistency& wanted :
+       {Consistency{}, Consistency{.mode = ReadMode::kBounded, .max_staleness = kSecond},
+        Consistency{.mode = ReadMode::kSerializable, .max_staleness = {}, .min_revision = 1000}}) {
+    Client client;
+    Send(client, wanted, clock.now + 5 * kSecond);
+    Settle(2 * kSecond);
+    EXPECT_EQ(client.answers, 0);
+    Settle(4 * kSecond);
+    EXPECT_EQ(client.status, api::ToStatus(api::EtcdError::kTimeout));
+  }
 }
 
 // Else two clients that never read would keep everybody from backups, and all that is erased on the

@@ -103,8 +103,38 @@ def ownership_reads_are_linearizable(address, metadata, otherwise):
     assert served(address, metadata, key=own, serializable=True) != "linearizable"
 
 
+def outcome(address, rpc, metadata, timeout_s=harness.WAIT_S, **fields):
+    """The code with which a call ends."""
+    path, kind, request, _ = stubs.METHODS[stubs.SERVICES[rpc], rpc]
+    with stubs.channel(address) as channel:
+        try:
+            answer = getattr(channel, kind)(path)(request(**fields).SerializeToString(), timeout_s, metadata)
+            if kind == "unary_stream":
+                list(answer)
+        except grpc.RpcError as error:
+            return error.code().name
+    return "OK"
+
+
+def every_call_follows_its_metadata(address):
+    for rpc in ("Snapshot", "Lock", "Unlock", "Campaign", "Proclaim", "Leader", "Observe", "Resign"):
+        assert (got := outcome(address, rpc, [(MODE, "linearisable")])) == "INVALID_ARGUMENT", (rpc, got)
+    for rpc in ("Snapshot", "Leader"):
+        for minimum, expected in (("1000", "OUT_OF_RANGE"), ("abc/1", "FAILED_PRECONDITION")):
+            assert (got := outcome(address, rpc, [(REVISION, minimum)])) == expected, (rpc, minimum, got)
+    for metadata in ([], BOUNDED, [(MODE, "leased")], [(MODE, "linearizable")] * 2):
+        assert (got := outcome(address, "Snapshot", metadata)) == "OK", (metadata, got)
+
+
+def without_a_quorum_no_backup_is_older_than_asked(address):
+    for metadata in ([(MODE, "linearizable")] * 2, [(MODE, "serializable,linearizable")],
+                     [(MODE, "bounded"), (STALENESS, "1us")], [(REVISION, "1000")]):
+        assert (got := outcome(address, "Snapshot", metadata, 0.3)) in ("DEADLINE_EXCEEDED", "UNAVAILABLE"), got
+    assert outcome(address, "Snapshot", []) == "OK"
+
+
 def on_every_tier(nodes, results):
-    peer = network.url()
+    peer, addresses = network.url(), {}
     for role in ("voter", "learner", "proxy"):
         urls = network.url(), network.url(), network.url()
         flags = {"listen_peer_urls": peer} if role == "voter" else {"upstream": peer}
@@ -113,11 +143,13 @@ def on_every_tier(nodes, results):
         nodes.start(role, role, listen_client_urls=",".join(map("".join, zip(urls, queries))), **flags)
         network.await_ok(urls[0], "/readyz")
         plain, bounded, limited = (url.removeprefix("http://") for url in urls)
+        addresses[role] = plain
         results.case(f"{role}: the strictest metadata holds", strictest_value_holds, served, plain)
         results.case(f"{role}: the strictest header holds", strictest_value_holds, served_by_gateway, plain)
         results.case(f"{role}: metadata with underscores", underscores_are_honored, served, plain)
         results.case(f"{role}: headers with underscores", underscores_are_honored, served_by_gateway, plain)
         results.case(f"{role}: a default for prefixes", a_default_is_limited_to_its_prefixes, limited)
+        results.case(f"{role}: every call follows its metadata", every_call_follows_its_metadata, plain)
         results.case(f"{role}: 500m is warned of", network.await_log, role, "warn", "500m means 500 minutes")
         for name, *arguments in (("bounded metadata", plain, BOUNDED, "bounded"),
                                  ("serializable metadata", plain, [(MODE, "serializable")], "serializable"),
@@ -125,6 +157,9 @@ def on_every_tier(nodes, results):
             results.case(f"{role}: ownership reads with {name}", ownership_reads_are_linearizable, *arguments)
     nodes.stop("voter")
     results.each([without_a_quorum_only_the_prefixes_are_read], limited)
+    for role in ("learner", "proxy"):
+        results.case(f"{role}: backups without a quorum", without_a_quorum_no_backup_is_older_than_asked,
+                     addresses[role])
 
 
 def main():
