@@ -89,10 +89,9 @@ Reads::~Reads() {
 }
 
 void Reads::SetFacts(FactsPtr facts) {
-  const bool gains_state =
-      facts->condition.has_data() && facts_ != nullptr && !facts_->condition.has_data();
-  facts_ = std::move(facts);
-  if (gains_state) ViewPublished(io_loop_.now());  // serializable reads may be waiting for it
+  const FactsPtr old = std::exchange(facts_, std::move(facts));
+  // Serializable reads may be waiting for the data, or only while there is a leader.
+  if (old != nullptr && old->condition != facts_->condition) ViewPublished(io_loop_.now());
 }
 
 bool Reads::idle() const {
@@ -141,7 +140,7 @@ void Reads::AddSurvey(const api::Request& request, Survey survey,
 
 replica::ViewFacts Reads::FactsOf(const mvcc::ReadView& view) const {
   return {view.revision + (COPPICE_MUTANT(kAdmitByAnotherView) ? 1 : 0), view.fresh_as_of,
-          facts_->condition.has_data()};
+          facts_->condition.has_data(), facts_->condition.has_leader};
 }
 
 void Reads::OnTurn(Time now) {

@@ -116,6 +116,20 @@ TEST_F(ReadsTest, AReadThatTakesLongIsDoneBesideTheLoop) {
   EXPECT_TRUE(reads->idle());
 }
 
+TEST_F(ReadsTest, ASerializableReadOfALaterRevisionEndsWhenTheLeaderIsLost) {
+  Facts facts;
+  facts.condition.has_leader = true;
+  Make().SetFacts(std::make_shared<const Facts>(facts));
+  mvcc::RangeOp op = Get("k7");
+  op.revision = 1000;
+  const Client& client = Ask(op);
+  Turn();
+  EXPECT_EQ(client.answers, 0);
+  EXPECT_EQ(core.rounds, 1);
+  reads->SetFacts(std::make_shared<const Facts>());
+  EXPECT_EQ(client.status.code(), StatusCode::kOutOfRange);
+}
+
 TEST_F(ReadsTest, OnlyAbandonedReadsAreDroppedBeforeTheirRound) {
   Make();
   Client& asked = Ask(Get("k7"), ReadMode::kLinearizable);

@@ -50,19 +50,6 @@ Revision NamedRevision(const mvcc::TxnOp& txn) {
   return revision;
 }
 
-// A proxy's client may name a revision that another backend has just told it, as STM does in its
-// serializable reads. That is no future revision to the client, so this node catches up first.
-void ReadAt(StateAccess& state, const api::Request& request, Revision revision, ReadBody&& body,
-            std::unique_ptr<api::Replier> replier) {
-  const bool catches_up = request.hops > 0 && request.consistency.mode == ReadMode::kSerializable &&
-                          revision > request.consistency.min_revision &&
-                          revision > state.view().revision && state.facts()->leader != NodeId();
-  if (!catches_up) return state.Read(request, std::move(body), std::move(replier), revision);
-  api::Request strict = request;
-  strict.consistency.mode = ReadMode::kLinearizable;
-  state.Read(strict, std::move(body), std::move(replier), revision);
-}
-
 }  // namespace
 
 class KvService::PhysicalReplier final : public api::ForwardingReplier {
@@ -94,7 +81,7 @@ void KvService::Range(const api::Request& request, std::unique_ptr<api::Replier>
     return replier->Fail(status);
   }
   const Revision revision = parsed.op.revision;
-  ReadAt(state_, request, revision, std::move(parsed.op), std::move(replier));
+  state_.Read(request, std::move(parsed.op), std::move(replier), revision);
 }
 
 void KvService::Put(const api::Request& request, std::unique_ptr<api::Replier> replier) {
@@ -120,7 +107,7 @@ void KvService::Txn(const api::Request& request, std::unique_ptr<api::Replier> r
   }
   if (mvcc::ReadOnly(txn)) {
     const Revision revision = NamedRevision(txn);
-    return ReadAt(state_, request, revision, std::move(txn), std::move(replier));
+    return state_.Read(request, std::move(txn), std::move(replier), revision);
   }
   state_.Write(request, std::move(txn), EncodeTxnResult, std::move(replier));
 }

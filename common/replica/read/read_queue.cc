@@ -53,7 +53,11 @@ ReadNode* ReadQueue::Pop(List& list) {
 bool ReadQueue::Meets(Time now, const ViewFacts& view, const ReadNode& node) {
   const Consistency& wanted = node.consistency;
   if (wanted.mode == ReadMode::kLinearizable || wanted.min_revision > view.revision) return false;
-  if (wanted.mode == ReadMode::kSerializable) return view.has_state || view.fresh_as_of != 0;
+  if (wanted.mode == ReadMode::kSerializable) {
+    // Another node may just have told the client that revision, as in STM's second read.
+    if (node.revision > view.revision && view.has_leader) return false;
+    return view.has_state || view.fresh_as_of != 0;
+  }
   if (view.fresh_as_of == 0 || node.revision > view.revision) return false;
   if (!wanted.max_staleness.has_value() || COPPICE_MUTANT(kServePastBound)) return true;
   return now - view.fresh_as_of <= *wanted.max_staleness;

@@ -15,8 +15,9 @@ namespace coppice::replica {
 // What admission needs of the view a read would be served from (mvcc::ReadView has all of it).
 struct ViewFacts {
   Revision revision = 0;
-  Time fresh_as_of = 0;    // 0 = no round has completed since the process started
-  bool has_state = false;  // node::Condition::has_data: serializable reads need no round
+  Time fresh_as_of = 0;     // 0 = no round has completed since the process started
+  bool has_state = false;   // node::Condition::has_data: serializable reads need no round
+  bool has_leader = false;  // a serializable read may wait for the revision that it names
 };
 
 enum class ReadVerdict : std::uint8_t {

@@ -148,7 +148,7 @@ TEST(ReadQueue, MinRevisionAloneIsServedAsSoonAsAViewHasIt) {
   EXPECT_EQ(f.got.size(), 1U) << "exactly once";
 }
 
-TEST(ReadQueue, AnExplicitRevisionAheadOfWhatIsAppliedGetsOneRoundExceptSerializable) {
+TEST(ReadQueue, AnExplicitRevisionAheadOfWhatIsAppliedGetsOneRound) {
   QueueFixture f;
   ReadNode a = Bounded(kSecond);
   a.revision = 9;
@@ -156,9 +156,26 @@ TEST(ReadQueue, AnExplicitRevisionAheadOfWhatIsAppliedGetsOneRoundExceptSerializ
   f.queue.Close(kNow);
   f.queue.Done(0, {8, kNow}, f.Collect());
   EXPECT_EQ(f.got.at(0).second, ReadVerdict::kServe) << "the store says: future revision";
-  ReadNode b = Serializable();
-  b.revision = 9;
-  EXPECT_EQ(f.queue.Admit(kNow, {8, kNow}, b), ReadVerdict::kServe);
+}
+
+TEST(ReadQueue, ASerializableReadWaitsForItsRevisionWhileThereIsALeader) {
+  const ViewFacts behind{.revision = 8, .has_state = true, .has_leader = true};
+  const ViewFacts caught_up{.revision = 9, .has_state = true, .has_leader = true};
+  const ViewFacts leaderless{.revision = 8, .has_state = true};
+  QueueFixture f;
+  ReadNode a = Serializable();
+  a.revision = 9;
+  for (const ViewFacts& view : {caught_up, leaderless}) {
+    EXPECT_EQ(f.queue.Admit(kNow, view, a), ReadVerdict::kServe);
+    ASSERT_EQ(f.queue.Admit(kNow, behind, a), ReadVerdict::kQueued);
+    f.queue.OnView(kNow, behind, f.Collect());
+    EXPECT_TRUE(a.queued());
+    f.queue.OnView(kNow, view, f.Collect());
+    ASSERT_FALSE(a.queued());
+  }
+  ASSERT_EQ(f.queue.Admit(kNow, behind, a), ReadVerdict::kQueued);
+  f.queue.Done(f.queue.Close(kNow), behind, f.Collect());
+  EXPECT_EQ(f.got, std::vector(3, std::make_pair(&a, ReadVerdict::kServe)));
 }
 
 TEST(ReadQueue, AnotherClustersSessionIsRefused) {

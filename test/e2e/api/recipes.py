@@ -29,7 +29,7 @@ def put(key, value=b""):
 
 
 def add_waiters(node):
-    """Together, their values are more than a write may return."""
+    """Together, their values are more than 16 MiB."""
     with stubs.channel(node.client) as channel:
         for first in range(0, WAITERS, TXN_OPS):
             puts = [put(b"lock/%05d" % n, bytes(3000)) for n in range(first, first + TXN_OPS)]
@@ -115,7 +115,8 @@ def lagging_learner(results):
         harness.eventually(lambda: coppicectl.run(voter.client, "read-lease", "add", "k").returncode == 0)
         network.delay("v1", "l1", 0.15)
         network.block("v1", "p1")
-        for node, mode in ((learner, "bounded"), (learner, "leased"), (proxy, "bounded"), (proxy, "serializable")):
+        for node, mode in ((learner, "bounded"), (learner, "leased"), (learner, "serializable"),
+                           (proxy, "bounded"), (proxy, "serializable")):
             results.case(f"{mode} reads wait for an acknowledged revision: {node.name}",
                          reads_at_acknowledged_revisions, voter, node, mode)
 

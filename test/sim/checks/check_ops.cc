@@ -295,7 +295,7 @@ void OpChecker::CheckRefusal(const OpRecord& op) {
 
 void OpChecker::CheckTooNew(const OpRecord& op, Revision asked) {
   if (op.kind == OpKind::kHashKv) return;  // of that node's own state
-  // Serializable ones are told at once that the node does not have it.
+  // A node without a leader tells serializable ones at once that it does not have it.
   if (op.consistency.mode == ReadMode::kSerializable && asked > op.consistency.min_revision) return;
   const Revision wanted = std::max(asked, op.consistency.min_revision);
   const auto before = evidence_.acks.Before(op.invoke);
