@@ -2,6 +2,8 @@
 
 #include <algorithm>
 #include <memory>
+#include <optional>
+#include <set>
 #include <variant>
 #include <vector>
 
@@ -48,14 +50,19 @@ class Access::Operations {
     return access_.CheckRange(right, range) == Error::kNone;
   }
   bool WritesLease(std::int64_t lease) {
-    if (std::find(checked_.begin(), checked_.end(), lease) != checked_.end()) return true;
-    checked_.push_back(lease);
+    if (!first_lease_) {
+      first_lease_ = lease;
+    } else if (lease == *first_lease_ || !other_leases_.insert(lease).second) {
+      return true;
+    }
     return access_.CheckLease(Right::kWrite, lease, keys_) == Error::kNone;
   }
 
   const Access& access_;
   const LeaseKeys& keys_;
-  absl::InlinedVector<std::int64_t, 2> checked_;  // the first failure ends the whole check
+  // These are checked already; a failure ends the whole check. One lease needs no allocation.
+  std::optional<std::int64_t> first_lease_;
+  std::set<std::int64_t> other_leases_;
 };
 
 Access::Access(const Rules& rules, std::string_view user, std::uint64_t epoch)

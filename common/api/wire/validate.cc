@@ -1,5 +1,7 @@
 #include "common/api/wire/validate.h"
 
+#include <fmt/format.h>
+
 #include <algorithm>
 #include <map>
 #include <optional>
@@ -16,10 +18,6 @@ namespace {
 
 using Ops = google::protobuf::RepeatedPtrField<etcdserverpb::RequestOp>;
 using Keys = std::set<std::string_view>;  // they point into the request
-
-// Of a transaction with all that are nested in it: each level may have --max-txn-ops, which
-// multiply.
-constexpr int kOpsInAllMax = 10'000;
 
 // Whoever has less goes into whoever has more, so that a chain of nested transactions does not move
 // every key once for each level.
@@ -99,6 +97,13 @@ Status Duplicate() {
   return ToStatus(EtcdError::kDuplicateKey);
 }
 
+Status TooManyNestedOps() {
+  return MakeStatus(StatusCode::kInvalidArgument,
+                    fmt::format("{}: nested transactions may have {} in all, or --max-txn-ops if "
+                                "that is higher",
+                                MessageOf(ToStatus(EtcdError::kTooManyOps)), NestedOpsMax(0)));
+}
+
 Status CheckIntervals(const Ops& ops, Touched& touched);
 
 // The puts and deletes of a nested transaction's two branches join those of `touched`. Both
@@ -137,7 +142,11 @@ Status CheckIntervals(const Ops& ops, Touched& touched) {
   return OkStatus();
 }
 
-// `left`: of kOpsInAllMax.
+int CountOps(const etcdserverpb::TxnRequest& txn) {
+  return std::max({txn.compare_size(), txn.success_size(), txn.failure_size()});
+}
+
+// `left` is what nested transactions may still count. The check stops once it is negative.
 Status CheckOps(const etcdserverpb::TxnRequest& txn, int ops_max, int& left);
 
 Status CheckOp(const etcdserverpb::RequestOp& op, int ops_max, int& left) {
@@ -154,6 +163,7 @@ Status CheckOp(const etcdserverpb::RequestOp& op, int ops_max, int& left) {
     case etcdserverpb::RequestOp::kRequestDeleteRange:
       return CheckDelete(op.request_delete_range().key());
     case etcdserverpb::RequestOp::kRequestTxn:
+      left -= CountOps(op.request_txn());
       return CheckOps(op.request_txn(), ops_max, left);
     case etcdserverpb::RequestOp::REQUEST_NOT_SET:
       break;
@@ -162,9 +172,9 @@ Status CheckOp(const etcdserverpb::RequestOp& op, int ops_max, int& left) {
 }
 
 Status CheckOps(const etcdserverpb::TxnRequest& txn, int ops_max, int& left) {
-  const int ops = std::max({txn.compare_size(), txn.success_size(), txn.failure_size()});
-  left -= txn.compare_size() + txn.success_size() + txn.failure_size();
-  if (ops > ops_max || left < 0) return ToStatus(EtcdError::kTooManyOps);
+  const int ops = CountOps(txn);
+  if (ops > ops_max) return ToStatus(EtcdError::kTooManyOps);
+  if (left < 0) return TooManyNestedOps();
   for (const auto& compare : txn.compare()) {
     if (compare.key().empty()) return ToStatus(EtcdError::kEmptyKey);
   }
@@ -201,7 +211,7 @@ Status CheckDelete(std::string_view key) {
 }
 
 Status CheckTxn(const etcdserverpb::TxnRequest& txn, int ops_max) {
-  int left = kOpsInAllMax;
+  int left = NestedOpsMax(ops_max);
   COPPICE_RETURN_IF_ERROR(CheckOps(txn, ops_max, left));
   // Only now, as counting bounds what this costs.
   Touched success;

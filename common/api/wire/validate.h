@@ -1,5 +1,6 @@
 #pragma once
 
+#include <algorithm>
 #include <cstdint>
 #include <string_view>
 
@@ -16,6 +17,16 @@ namespace coppice::api {
 Status CheckRange(std::string_view key, std::int32_t sort_order, std::int32_t sort_target);
 Status CheckPut(std::string_view key, bool value_ignored_and_given, bool lease_ignored_and_given);
 Status CheckDelete(std::string_view key);
+
+// The highest --max-txn-ops. Every replica decodes and applies a transaction whole, so it must fit
+// in the least memory that a node may have.
+constexpr int kTxnOpsCeiling = 125'000;
+
+// What all nested transactions of a request may count together. etcd has no such limit, so its
+// levels multiply: four of them reach a million operations at the default of 128.
+constexpr int NestedOpsMax(int ops_max) {
+  return std::max(ops_max, 10'000);
+}
 
 // Operations count as max(compares, success, failure); a nested transaction has what its parent
 // left. Then no key may be put twice, or put and deleted, in branches that can both run. What etcd

@@ -59,16 +59,37 @@ Status Parsed(const Message& message, Status (*parse)(std::string_view, Out&)) {
   return parse(message.SerializeAsString(), out);
 }
 
-// 4 levels of 22 each: below the limit at each, a quarter of a million in all.
+TEST(CheckTxn, ARaisedLimitAppliesToEachListAsInEtcd) {
+  constexpr int kOps = 11'000;
+  TxnRequest flat;
+  TxnRequest nested;
+  for (int i = 0; i < kOps; ++i) {
+    const RequestOp put = Put("k" + std::to_string(i));
+    flat.add_compare()->set_key("k");
+    *flat.add_success() = *flat.add_failure() = put;
+    *nested.add_success() = Nested(Txn({put}, {Range("k")}));
+  }
+  EXPECT_EQ(Check(flat, kOps), OkStatus());
+  EXPECT_EQ(Check(flat, kOps - 1), kTooMany);
+  EXPECT_EQ(Check(nested, kOps + 1), OkStatus());
+  EXPECT_EQ(Check(nested, kOps), kTooMany);
+}
+
+// Three levels of 22 each: below the limit at each, but 11,132 in the nested ones.
 TEST(CheckTxn, NestedTransactionsAreBoundedInAll) {
   TxnRequest txn = Txn({});
-  for (int i = 0; i < 22; ++i) *txn.add_success() = Put("k" + std::to_string(i));
+  for (int i = 0; i < 22; ++i) *txn.add_success() = Range("k");
   for (int level = 0; level < 2; ++level) {
     TxnRequest outer;
     for (int i = 0; i < 22; ++i) *outer.add_failure() = Nested(txn);
     txn = outer;
   }
-  EXPECT_EQ(Check(txn), kTooMany);
+  const Status refusal = Check(txn);
+  EXPECT_EQ(refusal.code(), kTooMany.code());
+  EXPECT_TRUE(MessageOf(refusal).starts_with(MessageOf(kTooMany))) << refusal;
+  EXPECT_NE(MessageOf(refusal).find("10000 in all"), std::string::npos) << refusal;
+  EXPECT_FALSE(Check(txn, 11'131).ok());
+  EXPECT_EQ(Check(txn, 11'132), OkStatus());
 }
 
 TEST(CheckTxn, ADuplicateIsFoundWhicheverSideHasMoreKeys) {

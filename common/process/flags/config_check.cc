@@ -7,6 +7,7 @@
 #include <string>
 #include <string_view>
 
+#include "common/api/wire/validate.h"
 #include "common/base/printable.h"
 #include "common/process/flags/peer_trust.h"
 #include "common/process/listen_check.h"
@@ -71,10 +72,17 @@ std::string DescribeEffects(const CommonFlags& flags) {
                            flags.tls) +
          fmt::format("# Peers {} authenticated.\n# The memory limit is {}.\n",
                      AuthenticatesPeers(flags) ? "are" : "are not",
-                     FormatMiB(flags.memory.flags.limit));
+                     FormatMiB(flags.memory.flags.limit)) +
+         fmt::format("# Transactions are limited to {}.\n", DescribeTxnLimits(flags));
 }
 
 }  // namespace
+
+std::string DescribeTxnLimits(const CommonFlags& flags) {
+  const int ops_max = flags.limits.txn_ops_max;
+  return fmt::format("{} operations, and to {} in all nested transactions", ops_max,
+                     api::NestedOpsMax(ops_max));
+}
 
 std::optional<int> FinishParsing(const CommandLine& line, const CommonFlags& flags, NodeRole role,
                                  const std::vector<api::Url>& listen_peer_urls) {

@@ -1,6 +1,7 @@
 #pragma once
 
 #include <optional>
+#include <string>
 #include <vector>
 
 #include "common/api/urls.h"
@@ -16,5 +17,8 @@ namespace coppice::process {
 // Empty: start the server. Thread: main's.
 std::optional<int> FinishParsing(const CommandLine& line, const CommonFlags& flags, NodeRole role,
                                  const std::vector<api::Url>& listen_peer_urls);
+
+// The limits that follow from --max-txn-ops, for the log and for --check-config.
+std::string DescribeTxnLimits(const CommonFlags& flags);
 
 }  // namespace coppice::process

@@ -6,12 +6,14 @@
 #include <utility>
 
 #include "common/api/advertised_urls.h"
+#include "common/api/wire/validate.h"
 #include "common/base/log.h"
 #include "common/base/stray_text.h"
 #include "common/base/version.h"
 #include "common/compat/previous_release.h"
 #include "common/io/settings_file.h"
 #include "common/process/flags/auth_flags.h"
+#include "common/process/flags/config_check.h"
 #include "common/process/flags/flag_values.h"
 #include "common/process/flags/help_sections.h"
 #include "common/process/flags/limits_file.h"
@@ -327,6 +329,7 @@ void BeginLog(const CommonFlags& flags) {
   SetLogOutputs(flags.log_outputs);
   for (const std::string& warning : flags.warnings) COPPICE_LOG(kWarn, "{}", warning);
   for (const std::string& warning : NamespaceWarnings(flags)) COPPICE_LOG(kWarn, "{}", warning);
+  COPPICE_LOG(kInfo, "transactions are limited to {}", DescribeTxnLimits(flags));
 }
 
 void AddCommonFlags(CommandLine& line, CommonFlags& flags) {
@@ -353,8 +356,9 @@ void AddCommonFlags(CommandLine& line, CommonFlags& flags) {
                "Most bytes held for client requests and replies (default: 25% of --memory-limit)");
   AddRequestLimit(line, "--max-request-bytes", flags.limits.request_bytes_max, 32U << 20,
                   "Largest write request, up to 32 MiB; use the same value on all nodes");
-  AddRequestLimit(line, "--max-txn-ops", flags.limits.txn_ops_max, 1'000'000,
-                  "Most operations in a transaction; use the same value on all nodes");
+  AddRequestLimit(
+      line, "--max-txn-ops", flags.limits.txn_ops_max, api::kTxnOpsCeiling,
+      "Most operations in a transaction, up to 125000; use the same value on all nodes");
   line.Duration("--shutdown-delay", flags.shutdown_delay,
                 "How long to keep serving after SIGTERM while /readyz fails, so that load "
                 "balancers can move clients away");

@@ -275,6 +275,7 @@ def a_check_prints_the_settings_and_touches_nothing(_nodes, role):
     assert settings.get("data-dir") == (None if role == "proxy" else "n.coppice"), settings
     namespace = "/outer/a/" if role == "proxy" else "/a/"
     for line in ('peer-secret-file: "secret"  # COPPICE_PEER_SECRET_FILE', "# Peers are authenticated.",
+                 "# Transactions are limited to 128 operations, and to 10000 in all nested transactions.",
                  f'# The client listener {address} serves the namespace "{namespace}", and requires a certificate.'):
         assert line in done.stdout.splitlines(), (line, done.stdout)
     assert "warning: COPPICE_PASSWORD is not a known setting" in done.stderr, done.stderr
