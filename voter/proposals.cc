@@ -30,9 +30,9 @@ void Proposals::AddMetrics(metrics::Registry& registry) const {
 }
 
 bool Proposals::HasRoom(const mvcc::CommandCost& cost) const {
-  // A response above half of the budget has its turn alone.
-  const std::uint64_t bytes_max = std::min(kBytesMax, std::max(budget_bytes_ / 2, cost.bytes));
-  if (cost.bytes > 0 && cost_.bytes + cost.bytes > bytes_max) return false;
+  // A large response counts as half of the limit, so that a stream of small ones cannot starve it.
+  const std::uint64_t bytes_max = std::min(kBytesMax, budget_bytes_ / 2);
+  if (cost.bytes > 0 && cost_.bytes + std::min(cost.bytes, bytes_max / 2) > bytes_max) return false;
   // One that walks over the whole index has its turn too.
   return cost.keys <= kFewKeys || cost_.keys <= kKeysMax;
 }

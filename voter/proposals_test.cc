@@ -144,6 +144,15 @@ TEST_F(ProposalsTest, SaysWhoseResultsAreAwaited) {
   EXPECT_EQ(proposals_.Awaited(), (std::pair{Index(12), Index(12)}));
 }
 
+TEST_F(ProposalsTest, AVeryLargeResponseHasItsTurnAmongSmallOnes) {
+  const mvcc::CommandCost huge{.keys = 10, .bytes = 200U << 20};
+  proposals_.Add(0, 1, {.keys = 1, .bytes = 100});
+  ASSERT_TRUE(proposals_.HasRoom(huge));
+  proposals_.Add(0, 2, huge);
+  EXPECT_FALSE(proposals_.HasRoom(huge));
+  EXPECT_TRUE(proposals_.HasRoom({.keys = 1}));
+}
+
 TEST_F(ProposalsTest, WhatWaitsMayOnlyCostSoMuch) {
   const mvcc::CommandCost large{.keys = 10, .bytes = 16U << 20};
   std::uint64_t index = 10;

@@ -122,6 +122,14 @@ TEST_F(ApplyTest, EntriesBeyondABoundAreNotDecoded) {
   EXPECT_EQ(store().KeyCount(), 50U);
 }
 
+TEST_F(ApplyTest, ALargeResultCountsAsKeysWhereItIsWanted) {
+  Commit(MakePut("a", std::string(1U << 20, 'v')));
+  Apply();
+  Commit(DeleteOp{.range = All(), .prev_kv = true});
+  EXPECT_TRUE(Apply({.keys_max = 40}).too_long);
+  EXPECT_FALSE(Apply({.wanted_first = Index(3), .keys_max = 40}).too_long);
+}
+
 TEST_F(ApplyTest, CheckpointsOfLeasesCountAsKeys) {
   LeaseCheckpointOp checkpoint;
   for (int id = 1; id <= 30; ++id) checkpoint.items.push_back({id, Index(1), 5});

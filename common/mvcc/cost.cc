@@ -17,6 +17,10 @@ constexpr std::uint64_t kSeekKeys = 32;    // to find where a range begins and e
 constexpr std::uint64_t kOldRowKeys = 64;  // to read a row from the engine
 // What a superseded version may have, as the index does not know: the largest request by default.
 constexpr std::uint64_t kOldRowBytes = 3U << 19;
+// A large result counts as keys too, so that a worker builds it. A few keys cannot return much, and
+// are spared the lookups.
+constexpr std::uint64_t kReturnedBytesPerKey = 16U << 10;
+constexpr std::uint64_t kUnmeasuredKeys = 16;
 
 // Below the children [from, to). Leaves count as full, so that none has to be looked at.
 std::uint64_t KeysBelow(const Inner& node, int from, int to, std::uint64_t max) {
@@ -221,13 +225,13 @@ std::uint64_t KeysOf(const Inner& root, const Command& command, bool wanted, std
   const auto* txn = std::get_if<TxnOp>(&command);
   const auto* erase = std::get_if<DeleteOp>(&command);
   if (txn == nullptr && (erase == nullptr || erase->range.SingleKey())) return 0;
-  Counter counter(root, {.results = wanted, .bytes = false, .keys_max = max});
-  if (txn != nullptr) {
-    counter.Add(*txn);
-  } else {
-    counter.Add(*erase);
-  }
-  return counter.keys();
+  const auto count = [&](bool bytes) {
+    Counter counter(root, {.results = wanted, .bytes = bytes, .keys_max = max});
+    txn != nullptr ? counter.Add(*txn) : counter.Add(*erase);
+    return counter.keys() + counter.bytes() / kReturnedBytesPerKey;
+  };
+  const std::uint64_t keys = count(/*bytes=*/false);
+  return wanted && keys > kUnmeasuredKeys && keys <= max ? count(/*bytes=*/true) : keys;
 }
 
 }  // namespace coppice::mvcc

@@ -16,8 +16,9 @@ std::uint64_t BytesReturned(const Inner& root, const RangeOp& op);
 
 // For the leader, before it proposes.
 CommandCost CostOf(const Inner& root, const Command& command, bool all_values);
-// For whoever applies it: the keys that it walks over, or any number above `max`. Ranges count only
-// if the result is wanted. Single puts and deletes are free: there is nothing to work out.
+// For whoever applies it: the keys that it walks over, or any number above `max`. Ranges and the
+// size of the result count only if it is wanted. Single puts and deletes are free: there is nothing
+// to work out.
 std::uint64_t KeysOf(const Inner& root, const Command& command, bool wanted, std::uint64_t max);
 
 }  // namespace coppice::mvcc

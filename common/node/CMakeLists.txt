@@ -41,6 +41,7 @@ coppice_library(node
     requests/reads.cc
     requests/side_work.cc
     requests/state_access.cc
+    requests/write_cost.cc
     services/admin_service.cc
     services/auth_peers.cc
     services/auth_requests.cc

@@ -45,6 +45,7 @@ ReplicaCore::Options CoreOptions(const process::Runtime& runtime, const StoreTie
   // Otherwise CacheSizer trims the window.
   if (!options.flags.memory.resizable()) core.tail.window_bytes = tuning.tail_window_bytes;
   core.apply.waiting_bytes_max = tuning.unapplied_bytes;
+  core.apply.client_bytes = options.flags.memory.client_bytes;
   core.apply.keys_max = tuning.apply_keys;
   core.apply.pipeline_entries = PipelineEntries(runtime, options.flags, tuning);
   core.upkeep = {tuning.flush_interval, tuning.flush_bytes, options.flags.memory};

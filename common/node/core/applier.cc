@@ -22,8 +22,8 @@ constexpr std::size_t kBatchRows = 4096;
 // No batch has more, and none begins once a turn has had as many: some 3 ms of puts. Heartbeats and
 // read rounds leave between two turns.
 constexpr std::size_t kTurnEntries = 512;
-// Of one batch. The leader admits half as much, by what the index says before: only what grew since
-// can pass this.
+// Of one batch, unless a quarter of the memory budget is more. The leader admits less, by what the
+// index says before: only what grew since can pass this.
 constexpr std::size_t kBatchResultBytes = 128U << 20;
 // Enough to keep the worker busy through a long turn of the core loop.
 constexpr std::size_t kPipelineSlices = 8;
@@ -295,7 +295,7 @@ mvcc::ApplyInput Applier::InputOf(std::span<const EntryPtr> entries, const Log& 
     input.entries = input.entries.first(input.entries.size() - 1);  // that one is applied alone
   }
   std::tie(input.wanted_first, input.wanted_last) = log.Awaited();
-  input.result_bytes_max = kBatchResultBytes;
+  input.result_bytes_max = std::max(kBatchResultBytes, options_.client_bytes / 4);
   input.rows_max = kBatchRows;
   input.keeps_memory_limit = keeps_memory_limit_;
   return input;

@@ -36,6 +36,7 @@ class Applier {
   struct Options : ApplyStage::Options {
     // Of committed entries in memory that the store has not taken, where the log can be read back.
     std::size_t waiting_bytes_max = 64U << 20;
+    std::size_t client_bytes = 0;  // the memory budget, by which the leader admits results
     // A store that has stalled for so long is one that cannot be written.
     Micros stall_max = 1 * kSecond;
   };
@@ -65,6 +66,7 @@ class Applier {
   void Hold(bool hold);
   void KeepMemoryLimit(bool keep) { keeps_memory_limit_ = keep; }  // as in mvcc::ApplyInput
   void set_waiting_bytes_max(std::size_t bytes) { options_.waiting_bytes_max = bytes; }
+  void set_client_bytes(std::size_t bytes) { options_.client_bytes = bytes; }
   Time NextDeadline() const;
   // Ends the worker, and with it what it applies: the store's writing side is here again.
   void Stop() { stage_.Stop(); }

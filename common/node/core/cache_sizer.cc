@@ -30,6 +30,7 @@ void CacheSizer::Resize(Time now, Log& log) {
   sized_ = plan_.Current();
   log.Resize(sized_);
   parts_.applier.set_waiting_bytes_max(sized_.buffer_bytes);
+  parts_.applier.set_client_bytes(sized_.client_bytes);
   parts_.upkeep.set_flush_bytes(sized_.buffer_bytes);
   idle_ = IdleTrim(now, sized_.buffer_bytes);
   // An engine that is being written to notices the limit by itself.

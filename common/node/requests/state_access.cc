@@ -17,6 +17,7 @@
 #include "common/base/prefetch.h"
 #include "common/base/rng.h"
 #include "common/mvcc/leases.h"
+#include "common/node/requests/write_cost.h"
 #include "common/node/tracing/node_tracing.h"
 #include "common/process/jwt_worker.h"
 #include "common/trace/active_span.h"
@@ -35,41 +36,6 @@ constexpr std::size_t kReplierBytes = 384;  // roughly
 bool HasNoSpace(const Facts& facts) {
   return std::any_of(facts.alarms.begin(), facts.alarms.end(),
                      [](const auto& alarm) { return alarm.second == mvcc::AlarmType::kNoSpace; });
-}
-
-// Of what one write returns: ten times what it may bring (`--max-request-bytes`). Reads have no
-// such bound, as their answers are made a piece at a time.
-constexpr std::uint64_t kWriteResultBytes = 16U << 20;
-
-// Every replica executes what is proposed, and nobody can stop it any more. So what would take too
-// long or return too much is refused before.
-Status CheckCost(const mvcc::CommandCost& cost) {
-  if (cost.bytes > kWriteResultBytes) {
-    return MakeStatus(StatusCode::kInvalidArgument,
-                      "etcdserver: a request that writes may return 16 MiB, and this one would "
-                      "return up to " +
-                          std::to_string(cost.bytes >> 20) +
-                          ": read with Range requests, or ask for less with prev_kv");
-  }
-  if (cost.keys > cost.keys_that_fit) {
-    return MakeStatus(StatusCode::kInvalidArgument,
-                      "coppice: deleting this many keys at once would exceed --memory-limit: "
-                      "delete at most " +
-                          std::to_string(cost.keys_that_fit) +
-                          " keys in one request, and compact before the next");
-  }
-  if (!cost.too_many_keys) return OkStatus();
-  return MakeStatus(StatusCode::kInvalidArgument,
-                    "etcdserver: the compares, ranges and deletes of a transaction that writes may "
-                    "pass over " +
-                        std::to_string(mvcc::kCommandKeysMax) +
-                        " keys in all: use several requests, or smaller ranges");
-}
-
-Status NoRoomForResult() {
-  return MakeStatus(StatusCode::kResourceExhausted,
-                    "there is no memory left for what this request returns: ask for less in it, or "
-                    "again later (--memory-budget)");
 }
 
 Status ResultDropped() {
@@ -163,8 +129,9 @@ void StateAccess::Write(const api::Request& request, const mvcc::Command& comman
     return replier->FailNotProposed(api::ToStatus(api::EtcdError::kNoSpace));
   }
   const mvcc::CommandCost cost = store_.CostOf(newest, command);
-  if (const Status status = CheckCost(cost); !status.ok()) return replier->FailNotProposed(status);
-  if (!HasRoom(cost.bytes)) return replier->FailNotProposed(NoRoomForResult());
+  if (const Status status = CheckWriteCost(command, cost, options_.memory); !status.ok()) {
+    return replier->FailNotProposed(status);
+  }
   if (request.span) request.span->BeginPhase("propose");
   if (facts_->attached && !std::holds_alternative<mvcc::AlarmOp>(command)) {
     return WriteToEtcd(request, command, std::move(replier));
@@ -199,14 +166,6 @@ void StateAccess::WriteToEtcd(const api::Request& request, const mvcc::Command& 
       mvcc::IsReadable(newest.attachment) && loop_.now() - newest.fresh_as_of < kRoundsHeldAfter;
   if (!leases.empty() && current) return ConfirmRules(request, std::move(replier));
   etcd_.PassIfPermitted(request, std::move(replier), auth::Right::kWrite, std::move(leases));
-}
-
-// What a write returns is made when it is applied, and cannot be refused any more. Nobody's may
-// take more than an eighth of what is left.
-bool StateAccess::HasRoom(std::uint64_t result_bytes) const {
-  constexpr std::uint64_t kSmall = 64U << 10;
-  return options_.memory == nullptr || result_bytes <= kSmall ||
-         result_bytes <= options_.memory->left() / 8;
 }
 
 void StateAccess::StartUnlessCanceled(std::unique_ptr<api::Replier> replier, Start start) {

@@ -113,7 +113,6 @@ class StateAccess final : private io::TurnTask {
   void OnTurn(Time now) override;
   void ProposeAwaited();
   void SendToLeader(const api::Request& request, std::unique_ptr<api::Replier> replier);
-  bool HasRoom(std::uint64_t result_bytes) const;
   void RefuseOrConfirm(mvcc::Error error, const api::Request& request,
                        std::unique_ptr<api::Replier> replier);
   void ConfirmRules(api::Request request, std::unique_ptr<api::Replier> replier);

@@ -12,6 +12,8 @@ namespace {
 constexpr std::string_view kJson = "application/json";
 // The message, and its text as it is built and queued, in multiples of the message's size.
 constexpr std::size_t kJsonCopies = 3;
+// A write cannot be repeated, so a response up to this size is converted whatever the budget.
+constexpr std::size_t kJsonWriteBytesMin = 16U << 20;
 
 void SendBody(PlainCall::Client& client, int status, const PlainCall::Fields& fields,
               std::string_view body) {
@@ -219,13 +221,23 @@ void PlainCall::Write(std::span<const std::string_view> pieces) {
 }
 
 void PlainCall::BeginParts(std::size_t total) {
+  // Only a write gets here with so much, as Postpone refuses reads. The leader admitted it by its
+  // own budget, which may be far larger.
+  const Budget* const budget = Hold(0).budget();
+  if (!method_.server_streams && budget != nullptr &&
+      total > std::max(budget->limit() / 2, kJsonWriteBytesMin)) {
+    status_ = MakeStatus(StatusCode::kUnknown,
+                         "the request was applied, but its response is too large to convert to "
+                         "JSON within the memory budget: use gRPC, or raise --memory-limit");
+    return;
+  }
   parts_left_ = total;
   if (reservation_ != nullptr) part_.reserve(total);
   if (total == 0) Write({});
 }
 
 void PlainCall::AppendPart(std::string_view part) {
-  if (finished_ || client_ == nullptr) return;
+  if (finished_ || client_ == nullptr || !status_.ok()) return;
   part_ += part;
   Count(0, part.size());
   parts_left_ -= std::min(parts_left_, part.size());

@@ -10,11 +10,13 @@ import subprocess
 import sys
 
 import harness
+from cluster import gateway
 from harness import COPPICECTL, etcdctl
 
 VALUES = 64
 VALUE = b"0123456789abcdef" * (1 << 16)  # 1 MiB
 GROWTH_MAX = 24 << 20
+OPS = 11_000
 BETWEEN = ("p1",)
 
 
@@ -123,9 +125,58 @@ def raised_limits():
                 assert good and (done.returncode == 0) == (not error), (name, words, done)
 
 
+def many_operations(cluster):
+    """Only the longest of a transaction's three lists counts."""
+    keys = [gateway.b64(f"ops/{i}") for i in range(OPS + 1)]
+    puts = [{"request_put": {"key": key}} for key in keys]
+    compares = [{"key": key, "target": "LEASE", "lease": 0} for key in keys[:OPS]]
+    for name in ("v1", "l1", "p1"):
+        client = cluster.node(name).client
+        done = gateway.call(client, "kv/txn", {"compare": compares, "success": puts[:OPS], "failure": puts[:OPS]},
+                            timeout_s=60)
+        assert done["succeeded"] and len(done["responses"]) == OPS, name
+        refused = gateway.request(client, "/v3/kv/txn", {"success": puts}, timeout_s=60).json()
+        assert "too many operations" in refused["message"], refused
+
+
+def previous_values(cluster):
+    """They fit the leader's budget, and exceed the whole memory of the proxy that passes them on."""
+    values = fill(cluster)
+    process = etcdctl.start(cluster.node("p1").client, "--command-timeout=60s", "del", "large/", "--prefix",
+                            "--prev-kv", stdout=subprocess.PIPE, stderr=subprocess.STDOUT)
+    count, _, rest = process.communicate(timeout=90)[0].partition(b"\n")
+    assert count == b"%d" % VALUES and hashlib.sha256(rest).digest() == values, count[:300]
+    assert peak_bytes(cluster, "p1") < 64 << 20
+
+
+def costly_writes(cluster):
+    keys = [{"key": gateway.b64(f"costly/{i}")} for i in range(20)]
+    everything = {"key": gateway.b64("costly/"), "range_end": gateway.b64("costly0")}
+    for key in keys:
+        gateway.call(cluster.node("v1").client, "kv/put", {**key, "value": gateway.b64(VALUE)})
+
+    def error(path, body):
+        return gateway.request(cluster.node("p1").client, f"/v3/kv/{path}", body, timeout_s=60).json()["message"]
+
+    def with_lists(count):
+        return {"success": [{"request_put": {"key": "aw=="}}] + [{"request_range": everything}] * count}
+
+    assert "eighth of the leader's free memory budget" in error("txn", with_lists(10))
+    assert "may return 256MiB" in error("txn", with_lists(20))
+    assert "ignore_value" in error("txn", {"success": [{"request_put": {**key, "ignore_value": True}} for key in keys]})
+    assert "was applied, but its response is too large" in error("deleterange", {**everything, "prev_kv": True})
+    assert "kvs" not in gateway.call(cluster.node("l1").client, "kv/range", everything)
+
+
 def main():
     results = harness.Results()
     results.case("raised limits", raised_limits)
+    limits = {role: [f"--max-txn-ops={OPS}", f"--memory-limit={memory}"]
+              for role, memory in (("voter", "4GiB"), ("learner", "256MiB"), ("proxy", "64MiB"))}
+    with harness.coppice(1, 1, 1, limits) as cluster:
+        results.case("a raised limit of operations applies", many_operations, cluster)
+        results.case("a delete returns 64 MiB through a small proxy", previous_values, cluster)
+        results.case("writes that return too much name their limit", costly_writes, cluster)
     with harness.coppice(1, 1, 1) as cluster:
         expected = fill(cluster)
         results.case("64 MiB from each tier", arrives, cluster, expected)
