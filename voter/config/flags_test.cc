@@ -85,6 +85,7 @@ TEST(VoterFlags, FlagsWithoutTheirEffectAreAcceptedWithAWarning) {
       {"--experimental-compact-hash-check-enabled"},
       {"--max-request-bytes=104857600"},
       {"--max-txn-ops=125001"},
+      {"--max-txn-ops=100000", "--memory-limit=256MiB"},
       {"--auto-compaction-retention=5m", "--auto-compaction-mode=revision"},
       {"--cipher-suites=TLS_RSA_WITH_RC4_128_SHA"},
       {"--client-cert-file=c.pem"},

@@ -18,8 +18,8 @@ Status CheckRange(std::string_view key, std::int32_t sort_order, std::int32_t so
 Status CheckPut(std::string_view key, bool value_ignored_and_given, bool lease_ignored_and_given);
 Status CheckDelete(std::string_view key);
 
-// The highest --max-txn-ops. Every replica decodes and applies a transaction whole, so it must fit
-// in the least memory that a node may have.
+// The highest --max-txn-ops. Every replica decodes a transaction within one turn of its core loop,
+// and holds it whole while it applies it.
 constexpr int kTxnOpsCeiling = 125'000;
 
 // What all nested transactions of a request may count together. etcd has no such limit, so its

@@ -16,6 +16,17 @@ void WarnOfStoreFlags(CommonFlags& flags) {
                     "than {} can make this node exceed the limit",
                     limit, FormatMiB(plan.client_reserve_bytes)));
   }
+  // Measured, for a comparison and a put in each branch. The leader does not know this node's
+  // limit.
+  constexpr std::uint64_t kTxnOpBytes = 1U << 10;
+  const std::uint64_t txn_bytes =
+      kTxnOpBytes * static_cast<std::uint64_t>(flags.limits.txn_ops_max);
+  if (txn_bytes > plan.flags.limit / 4) {
+    flags.warnings.push_back(fmt::format(
+        "--max-txn-ops does not fit in the memory limit of {}: applying one transaction "
+        "can take {}; give every voter and learner at least {}",
+        limit, FormatMiB(txn_bytes), FormatMiB(4 * txn_bytes)));
+  }
   if (flags.value_cache != UINT64_MAX && flags.value_cache > plan.Spare({})) {
     flags.warnings.push_back(
         fmt::format("--value-cache-bytes does not fit in the memory limit of {}: values and the "
