@@ -42,6 +42,7 @@ coppice_library(node
     requests/side_work.cc
     requests/state_access.cc
     requests/write_cost.cc
+    requests/large_response.cc
     services/admin_service.cc
     services/auth_peers.cc
     services/auth_requests.cc

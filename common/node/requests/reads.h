@@ -79,6 +79,10 @@ class Reads {
            std::unique_ptr<api::Replier> replier);
   // Of whatever view there is, without a round.
   void AddSurvey(const api::Request& request, Survey survey, std::unique_ptr<api::Replier> replier);
+  // Shares the worker of the longest reads. Needs a host.
+  void AddJob(std::unique_ptr<SideJob> job, const io::Origin& client) {
+    long_side_.Add(std::move(job), client, kLongSteps);
+  }
   // End of a turn.
   void OnTurn(Time now);
   void ServeAsked(Time now, int slot);

@@ -17,6 +17,7 @@
 #include "common/base/prefetch.h"
 #include "common/base/rng.h"
 #include "common/mvcc/leases.h"
+#include "common/node/requests/large_response.h"
 #include "common/node/requests/write_cost.h"
 #include "common/node/tracing/node_tracing.h"
 #include "common/process/jwt_worker.h"
@@ -301,7 +302,7 @@ void StateAccess::WorkOff(Time now) {
   Expire(now);
   if (now >= parked_retry_at_) RetryParked();
   for (std::size_t i = 0; i < kPerTurnMax && !outcomes_.empty(); ++i) {
-    const WriteOutcome outcome = std::move(outcomes_.front());
+    WriteOutcome outcome = std::move(outcomes_.front());
     outcomes_.pop_front();
     TakeOutcome(outcome);
   }
@@ -374,7 +375,7 @@ void StateAccess::WritesDone(std::vector<WriteOutcome> outcomes) {
   }
 }
 
-void StateAccess::TakeOutcome(const WriteOutcome& outcome) {
+void StateAccess::TakeOutcome(WriteOutcome& outcome) {
   if (outcome.kind == WriteOutcome::Kind::kHeld) {
     held_.push_back(outcome.token);
     if (const PendingWrite* held = writes_.Find(outcome.token)) held->replier->OnHeld();
@@ -398,19 +399,27 @@ void StateAccess::TakeOutcome(const WriteOutcome& outcome) {
   }
 }
 
-void StateAccess::ReplyApplied(const PendingWrite& pending, const WriteOutcome& outcome) {
-  const mvcc::CommandResult& result = outcome.result;
+void StateAccess::ReplyApplied(PendingWrite& pending, WriteOutcome& outcome) {
+  mvcc::CommandResult& result = outcome.result;
   if (auth::IsRefusal(result.error)) return Refuse(result.error, pending.request, *pending.replier);
   if (result.error != mvcc::Error::kNone) {
     return pending.replier->Fail(api::ToStatus(result.error));
   }
   if (result.dropped) return pending.replier->Fail(ResultDropped());
-  std::string bytes;
-  pending.encode({facts_->cluster_id, facts_->node, result.revision, outcome.term}, result, bytes);
+  const api::ResponseHeader header{facts_->cluster_id, facts_->node, result.revision, outcome.term};
   api::Served served;
   served.by = facts_->node;
   served.keys = outcome.keys;
   served.work = outcome.work;
+  if (ReturnedBytes(result) >= LargeResponse::kBytesMin && options_.host != nullptr) {
+    const io::Origin client = pending.request.origin;
+    return reads_.AddJob(
+        std::make_unique<LargeResponse>(std::move(pending), header, std::move(result), served,
+                                        options_.memory),
+        client);
+  }
+  std::string bytes;
+  pending.encode(header, result, bytes);
   const std::string_view piece = bytes;
   pending.replier->Ok({&piece, 1}, served);
 }

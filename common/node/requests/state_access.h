@@ -120,9 +120,9 @@ class StateAccess final : private io::TurnTask {
                    std::unique_ptr<api::Replier> replier);
   void RetryParked();
   void WorkOff(Time now);
-  void TakeOutcome(const WriteOutcome& outcome);
+  void TakeOutcome(WriteOutcome& outcome);
   void WithdrawAbandoned(Time now);
-  void ReplyApplied(const PendingWrite& pending, const WriteOutcome& outcome);
+  void ReplyApplied(PendingWrite& pending, WriteOutcome& outcome);
   void Expire(Time now);
   Time NextWork(Time now) const;
 

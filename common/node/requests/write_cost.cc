@@ -13,7 +13,7 @@ namespace coppice::node {
 namespace {
 
 constexpr std::uint64_t kUnbudgetedResultBytes = 64U << 10;
-// A write's response is encoded and queued within one turn, however large the budget is.
+// Later writes wait while a result is built, however large the budget is.
 constexpr std::uint64_t kWriteResultBytesMax = 256U << 20;
 // Every replica stores the values that ignore_value writes again, whatever its own budget.
 constexpr std::uint64_t kRewrittenBytesMax = 16U << 20;
