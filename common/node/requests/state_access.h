@@ -113,7 +113,6 @@ class StateAccess final : private io::TurnTask {
   void OnTurn(Time now) override;
   void ProposeAwaited();
   void SendToLeader(const api::Request& request, std::unique_ptr<api::Replier> replier);
-  bool HasRoom(std::uint64_t result_bytes) const;
   void RefuseOrConfirm(mvcc::Error error, const api::Request& request,
                        std::unique_ptr<api::Replier> replier);
   void ConfirmRules(api::Request request, std::unique_ptr<api::Replier> replier);
@@ -121,9 +120,9 @@ class StateAccess final : private io::TurnTask {
                    std::unique_ptr<api::Replier> replier);
   void RetryParked();
   void WorkOff(Time now);
-  void TakeOutcome(const WriteOutcome& outcome);
+  void TakeOutcome(WriteOutcome& outcome);
   void WithdrawAbandoned(Time now);
-  void ReplyApplied(const PendingWrite& pending, const WriteOutcome& outcome);
+  void ReplyApplied(PendingWrite& pending, WriteOutcome& outcome);
   void Expire(Time now);
   Time NextWork(Time now) const;
 
