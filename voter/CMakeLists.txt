@@ -73,6 +73,7 @@ coppice_test(voter_test
     raft_driver_sync_test.cc
     raft_driver_test.cc
     bootstrap/srv_discovery_test.cc
+    reopen_turn_test.cc
     slow_leader_test.cc
     bootstrap/admission_test.cc
     bootstrap/boot_test.cc

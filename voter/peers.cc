@@ -214,6 +214,16 @@ void Peers::SendClock(io::Connection* connection, NodeId to) {
   connection->Send(frame);
 }
 
+void Peers::ClaimReopen() {
+  io::Frame frame;
+  frame.type = io::FrameType::kClock;  // without a payload
+  for (const auto& [id, peer] : outgoing_) {
+    if (peer->connected() && peer->connection()->unsent_bytes() <= kUnsentMax) {
+      peer->connection()->Send(frame);
+    }
+  }
+}
+
 void Peers::Arrived(raft::Input input) {
   arrived_.push_back(std::move(input));
   turns_.Now();
@@ -223,6 +233,7 @@ void Peers::Take(NodeId from, const io::Frame& frame, io::Connection& connection
   if (frame.type == io::FrameType::kClock) {
     if (const auto peer = outgoing_.find(from); peer != outgoing_.end()) {
       clocks_.Received(clock_.Now(), from, frame.payload, peer->second->round_trip());
+      heard_.push_back({from, /*claims=*/frame.payload.empty()});
     }
     return;
   }

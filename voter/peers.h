@@ -22,6 +22,7 @@
 #include "voter/membership/outdated.h"
 #include "voter/peer_metrics.h"
 #include "voter/raft_driver.h"
+#include "voter/reopen_turn.h"
 #include "voter/stamps/voter_clocks.h"
 
 namespace coppice::voter {
@@ -55,6 +56,10 @@ class Peers final : public RaftSender {
   void Send(NodeId to, const Receipt& receipt);
   // The last receipt that has arrived since the previous call.
   std::optional<Receipt> TakeReceipt() { return std::exchange(receipt_, std::nullopt); }
+  // Sends a claim of the ReopenTurn to all other members.
+  void ClaimReopen();
+  // Their claims and clock frames since the last call.
+  std::vector<ReopenTurn::Heard> TakeHeard() { return std::exchange(heard_, {}); }
   // What has arrived since the last call: raft::Received, raft::Receiving, and raft::PeerGone where
   // the process behind a peer is gone (an immediate reconnect was refused, or met another boot).
   std::vector<raft::Input> TakeArrived() { return std::exchange(arrived_, {}); }
@@ -94,6 +99,7 @@ class Peers final : public RaftSender {
   Rng rng_;
   std::vector<raft::Input> arrived_;
   std::optional<Receipt> receipt_;
+  std::vector<ReopenTurn::Heard> heard_;
   std::uint64_t changes_ = 0;
   std::map<NodeId, std::unique_ptr<Outgoing>> outgoing_;
   std::map<NodeId, std::unique_ptr<Incoming>> incoming_;

@@ -220,6 +220,7 @@ void RaftDriver::TellHealth(Time now) {
   raft::OwnHealth own{{condition_, sync_times_.RecentMax(now), apply_max_ / step * step},
                       sync_times_.Age(now)};
   own.saves_vote = own.sync_age > 0 && write_ && (write_->hard_state || out_.hard_state);
+  own.takes_entries = takes_entries_;
   if (std::exchange(health_told_, own) == own) return;
   // Before the messages and timers that it affects, but behind a snapshot, which must come first.
   const bool snapshot = !inputs_.empty() && std::holds_alternative<raft::SnapshotSaved>(inputs_[0]);

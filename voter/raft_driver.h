@@ -76,6 +76,7 @@ class RaftDriver {
     condition_ = condition;
     apply_max_ = apply_max;
   }
+  void SetTakesEntries(bool takes) { takes_entries_ = takes; }  // as in raft::OwnHealth
   // While set, each write to the log records the commit index. A restart leaves the entries up to
   // there on disk until their turn, instead of loading all that are not applied.
   void SetRecordsCommit(bool records) { records_commit_ = records; }
@@ -169,6 +170,7 @@ class RaftDriver {
   Index backlog_first_;
   Index backlog_last_;
   bool records_commit_ = false;
+  bool takes_entries_ = true;
   node::WaitTimes sync_times_;
   Micros apply_max_ = 0;
   node::GoalTimer commit_timer_;

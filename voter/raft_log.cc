@@ -25,11 +25,6 @@ constexpr Micros kLookAtJoining = 20 * kMillisecond;
 constexpr std::size_t kSmallCommandBytes = 8U << 10;
 constexpr std::uint64_t kCaughtUpEntries = 1000;
 
-bool IsAppend(const raft::Input& input) {
-  const auto* const received = std::get_if<raft::Received>(&input);
-  return received != nullptr && std::holds_alternative<raft::Append>(received->message);
-}
-
 }  // namespace
 
 RaftLog::RaftLog(const Environment& environment, Options options, Rng rng,
@@ -111,12 +106,11 @@ void RaftLog::Step(Time now, Input input, Output& output) {
   if (now >= departure_.due()) return departure_.ExitRemoved();
   if (attach_.refused()) return departure_.Exit(EX_CONFIG);
   if (now >= sample_at_) SampleMetrics(now);
-  const bool takes_entries = input.verdict.takes_entries;
+  if (reopen_.Step(now, input.wants_reopen, peers_.TakeHeard())) peers_.ClaimReopen();
   TakeInput(now, std::move(input));
   std::vector<raft::Input> from_peers = peers_.TakeArrived();
   NoteSenders(now, from_peers);
   ChangeMembers(now);
-  if (!takes_entries) std::erase_if(from_peers, IsAppend);
   for (raft::Input& arrived : from_peers) driver_.Input(std::move(arrived));
   DropOldEntries(now);
   if (driver_.has_notes()) {
@@ -189,6 +183,7 @@ void RaftLog::TakeInput(Time now, Input input) {
   if (!input.renewals.empty()) leader_link_.SendRenewals(input.renewals);
   for (const replica::ToGrantor& message : input.read_leases) leader_link_.SendReadLease(message);
   driver_.SetRecordsCommit(busy);
+  driver_.SetTakesEntries(input.verdict.takes_entries);
   driver_.SetCondition(attach_.ConditionWith(commands_.condition()), input.lag.wait_max);
   if (!slow_leader_.MayHandOver(now, input.verdict.hand_over)) return;
   const NodeId faster = driver_.core().FasterVoter(input.lag.slow_wait, now);
@@ -454,7 +449,7 @@ Time RaftLog::NextDeadline() const {
   if (departure_.exited()) return kNever;
   const Time change_at = leads() ? std::min(changes_.NextDeadline(), look_at_joining_) : kNever;
   return std::min({driver_.NextDeadline(), commands_.NextDeadline(), attach_.NextDeadline(),
-                   change_at, departure_.due()});
+                   change_at, departure_.due(), reopen_.NextDeadline()});
 }
 
 node::Log::Standing RaftLog::standing() const {
@@ -474,7 +469,8 @@ node::Log::Standing RaftLog::standing() const {
           budget_.flush_through(),
           leads() ? driver_.commit_stalled() : leader_link_.commit_stalled(),
           attach_.cut_off(),
-          commands_.space().log_free_bytes()};
+          commands_.space().log_free_bytes(),
+          reopen_.granted()};
 }
 
 void RaftLog::Applied(std::span<const EntryPtr> entries, mvcc::ApplyOutput& out) {

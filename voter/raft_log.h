@@ -25,6 +25,7 @@
 #include "voter/proposals.h"
 #include "voter/quota_gate.h"
 #include "voter/raft_driver.h"
+#include "voter/reopen_turn.h"
 #include "voter/slow_leader.h"
 #include "voter/stamps/stamper.h"
 
@@ -132,6 +133,7 @@ class RaftLog final : public node::Log {
   attach::Driver attach_;
   OwnCommands commands_;
   SlowLeader slow_leader_{options_.election_timeout};
+  ReopenTurn reopen_{cluster_.self, options_.election_timeout};
   LogBudget budget_;
   MemberChanges changes_;
   Silence silence_;

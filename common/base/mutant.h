@@ -119,6 +119,7 @@ enum class Mutant : std::uint8_t {
   kForgetDelete,           // a sweep erases a tombstone without recording it
   kMergeToOlderDelete,     // ...or joins two ranges of its table at the older revision
   kSkipDeleteFloor,        // ...or a store trusts a table that lacks deletes
+  kFullFollowerIsDeaf,     // a follower fills its disk instead of skipping, then drops heartbeats
   kEnd,
 };
 

@@ -1,5 +1,7 @@
 #include "common/node/lag.h"
 
+#include <algorithm>
+
 #include "common/base/mutant.h"
 
 namespace coppice::node {
@@ -35,20 +37,33 @@ LagVerdict::HandOver DecideHandOver(const LagEvidence& in, Trouble trouble) {
   return trouble != Trouble::kNone && !in.applied_in_term ? kAtOnce : kAfterBackoff;
 }
 
-// The snapshot must be worth its transfer, and must leave the log its space. The source's store
-// may be larger than this one by the whole backlog.
-bool SkipsAhead(const LagEvidence& in) {
-  return !in.leads && in.lag.trailing >= in.election_timeout &&
-         in.overflow_bytes > in.store_bytes &&
-         in.store_bytes + in.overflow_bytes < in.log_free_bytes / 2;
+std::uint64_t SpareDiskBytes(const LagEvidence& in) {
+  return in.log_free_bytes - std::min(in.log_free_bytes, LagVerdict::kDiskReserveBytes);
 }
 
-// Applying the backlog may take as much space again, and only then can the log be truncated.
+// The backlog leaves space for either way out of it. Applying it may take as much space again, and
+// only then can the log be truncated. A snapshot's space is not kept if it would never fit.
 bool TakesEntries(const LagEvidence& in) {
   if (COPPICE_MUTANT(kSlowVoterUncounted) && in.lag.wait_max >= in.election_timeout / 2) {
     return in.leads;
   }
-  return in.leads || in.overflow_bytes <= in.log_free_bytes;
+  if (in.leads) return true;
+  const std::uint64_t spare = SpareDiskBytes(in);
+  if (in.overflow_bytes > spare) return false;
+  if (COPPICE_MUTANT(kFullFollowerIsDeaf)) return true;
+  const std::uint64_t snapshot = in.store_bytes - std::min(in.store_bytes, in.fetched_bytes);
+  return snapshot <= spare || snapshot - spare > in.overflow_bytes;
+}
+
+// A snapshot must be worth its transfer, unless commits may be waiting for this follower. Then it
+// may not learn that it trails, because a new leader answers no ReadIndex round before it commits.
+bool SkipsAhead(const LagEvidence& in, bool takes_entries) {
+  const bool pays =
+      !in.leads && in.lag.trailing >= in.election_timeout && in.overflow_bytes > in.store_bytes;
+  if (COPPICE_MUTANT(kFullFollowerIsDeaf)) {
+    return pays && in.store_bytes + in.overflow_bytes < SpareDiskBytes(in) / 2;
+  }
+  return takes_entries ? pays : in.lag.wait_max >= in.election_timeout;
 }
 
 }  // namespace
@@ -77,8 +92,9 @@ const char* Describe(Trouble trouble) {
 
 LagVerdict DecideLag(const LagEvidence& in) {
   const Trouble trouble = DecideTrouble(in);
-  return {trouble, DecideAdmission(in), DecideHandOver(in, trouble), SkipsAhead(in),
-          TakesEntries(in)};
+  const bool takes_entries = TakesEntries(in);
+  return {trouble, DecideAdmission(in), DecideHandOver(in, trouble), SkipsAhead(in, takes_entries),
+          takes_entries};
 }
 
 }  // namespace coppice::node

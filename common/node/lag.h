@@ -47,6 +47,7 @@ struct LagEvidence {
   bool applied_in_term = true;       // it has applied an entry of the current term
   std::uint64_t overflow_bytes = 0;  // Applier::overflow_bytes
   std::uint64_t store_bytes = 0;     // what a snapshot of its own store would transfer
+  std::uint64_t fetched_bytes = 0;   // of a snapshot that is arriving, or waits to be installed
   std::uint64_t log_free_bytes = UINT64_MAX;
   bool stuck = false;        // Applier::stuck
   bool apply_fails = false;  // Applier::failing
@@ -63,6 +64,9 @@ struct LagVerdict {
   static constexpr Micros kRecovered = 2 * kSecond;
   // A flush of the store holds up apply for several syncs, each of which may take seconds.
   static constexpr Micros kStandstillMax = 15 * kSecond;
+  // A backlog leaves this much of the disk free. A snapshot may take a third of it, which makes up
+  // for the entries that arrive between two measurements.
+  static constexpr std::uint64_t kDiskReserveBytes = 96U << 20;
 
   Trouble trouble = Trouble::kNone;
   Admits admits = Admits::kAll;        // which writes it proposes while it leads

@@ -41,7 +41,7 @@ TEST(DecideLag, OnlyABacklogFromBeforeTheTermSkipsTheBackoff) {
   EXPECT_EQ(decide(60 * kSecond, kSecond, false), kAfterBackoff) << "all are a little slow";
 }
 
-TEST(DecideLag, AFollowerSkipsAheadOnlyIfThatPaysAndFits) {
+TEST(DecideLag, AFollowerSkipsAheadIfThatPays) {
   const auto skips = [](auto change) {
     LagEvidence in{.lag = {.trailing = kSecond}, .overflow_bytes = 101, .store_bytes = 100};
     change(in);
@@ -51,20 +51,56 @@ TEST(DecideLag, AFollowerSkipsAheadOnlyIfThatPaysAndFits) {
   EXPECT_FALSE(skips([](LagEvidence& in) { in.leads = true; }));
   EXPECT_FALSE(skips([](LagEvidence& in) { in.lag = {.wait = 60 * kSecond}; })) << "all are slow";
   EXPECT_FALSE(skips([](LagEvidence& in) { in.store_bytes = 101; }));
-  EXPECT_FALSE(skips([](LagEvidence& in) { in.log_free_bytes = 400; }));
+}
+
+// A slow follower with a store of 1,000 bytes, on a disk that had `spare` bytes before its backlog.
+LagEvidence SlowFollower(std::uint64_t spare, std::uint64_t backlog) {
+  return {.lag = {.wait = 600 * kSecond, .wait_max = 600 * kSecond, .trailing = 600 * kSecond},
+          .overflow_bytes = backlog,
+          .store_bytes = 1000,
+          .log_free_bytes = LagVerdict::kDiskReserveBytes + spare - backlog};
 }
 
 TEST(DecideLag, OnlyItsDiskKeepsAFollowerFromTakingEntries) {
-  LagEvidence in{.lag = {.wait = 600 * kSecond, .wait_max = 600 * kSecond},
-                 .overflow_bytes = 1000,
-                 .log_free_bytes = 1000,
-                 .stuck = true,
-                 .apply_fails = true};
+  LagEvidence in = SlowFollower(8000, 4000);
+  in.stuck = in.apply_fails = true;
   EXPECT_TRUE(DecideLag(in).takes_entries);
-  in.log_free_bytes = 999;
+  --in.log_free_bytes;
   EXPECT_FALSE(DecideLag(in).takes_entries);
   in.leads = true;
-  EXPECT_TRUE(DecideLag(in).takes_entries) << "a leader must hear of its successor";
+  EXPECT_TRUE(DecideLag(in).takes_entries);
+  EXPECT_TRUE(DecideLag({.log_free_bytes = 0}).takes_entries) << "it has no backlog";
+}
+
+TEST(DecideLag, OnADiskOfTheAdvisedSizeASkipNeedsNoPause) {
+  LagEvidence in = SlowFollower(5000, 1001);
+  EXPECT_TRUE(DecideLag(in).skips_ahead);
+  for (; in.fetched_bytes <= in.store_bytes; in.fetched_bytes += 100) {
+    EXPECT_TRUE(DecideLag(in).takes_entries);
+    in.overflow_bytes += 50;
+    in.log_free_bytes -= 150;
+  }
+}
+
+TEST(DecideLag, ABacklogLeavesTheSpaceOfASnapshotThatCanFit) {
+  EXPECT_TRUE(DecideLag(SlowFollower(1200, 200)).takes_entries);
+  LagEvidence in = SlowFollower(1200, 201);
+  EXPECT_FALSE(DecideLag(in).takes_entries);
+  in.fetched_bytes = 1;
+  EXPECT_TRUE(DecideLag(in).takes_entries);
+  EXPECT_TRUE(DecideLag(SlowFollower(900, 450)).takes_entries);
+}
+
+TEST(DecideLag, ASlowFollowerThatTakesNoEntriesAlwaysSkips) {
+  for (std::uint64_t spare = 0; spare < 10'000; spare += 100) {
+    for (std::uint64_t backlog = 1; backlog < spare + 100; backlog += 50) {
+      LagEvidence in = SlowFollower(spare, backlog);
+      in.lag.trailing = 0;
+      EXPECT_NE(DecideLag(in).takes_entries, DecideLag(in).skips_ahead);
+      in.lag = {};
+      EXPECT_FALSE(DecideLag(in).skips_ahead) << "it is only a burst";
+    }
+  }
 }
 
 }  // namespace

@@ -42,8 +42,9 @@ struct Receiving {  // part of a message has arrived
 struct Resumed {};  // this node did not run for a while, so messages may be unread
 struct OwnHealth {  // holds until the next one
   Health health;
-  Micros sync_age = 0;      // of the running log sync, if that is slow
-  bool saves_vote = false;  // the term or vote waits for a slow sync
+  Micros sync_age = 0;        // of the running log sync, if that is slow
+  bool saves_vote = false;    // the term or vote waits for a slow sync
+  bool takes_entries = true;  // false: as a follower, it has no disk space for more
   bool operator==(const OwnHealth&) const = default;
 };
 struct Proposal {           // encoded and checksummed by the io loop

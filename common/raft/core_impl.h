@@ -136,6 +136,7 @@ class Core::Impl {
   void Acknowledge(Follower& follower, Index match);
   void RefuseAppend(Follower& follower, const Append& m);
   // Takes over what is new. False: it must wait for writes that are not finished.
+  bool DeclinesEntries(const Append& m) const;
   bool TakeEntries(const Append& m);
   void AdvanceFollowerCommit(Index leader_commit);
   void LogDurable(Follower& follower);

@@ -3,12 +3,22 @@
 #include <algorithm>
 
 #include "common/base/check.h"
+#include "common/base/mutant.h"
 #include "common/raft/core_impl.h"
 
 namespace coppice::raft {
+namespace {
+
+std::vector<EntryPtr>::const_iterator FirstMissing(const Log& log, const Append& m) {
+  return std::find_if(m.entries.begin(), m.entries.end(),
+                      [&log](const EntryPtr& e) { return !log.Matches(e->index(), e->term()); });
+}
+
+}  // namespace
 
 void Core::Impl::On(NodeId from, Append& m) {
   COPPICE_CHECK(leader() == nullptr, "one leader a term");
+  if (COPPICE_MUTANT(kFullFollowerIsDeaf) && !own_.takes_entries) return;
   if (follower() == nullptr || follower()->leader == NodeId(0)) BecomeFollower(term_, from);
   Follower& follows = *follower();
   COPPICE_CHECK(follows.leader == from, "one leader a term");
@@ -48,7 +58,13 @@ void Core::Impl::HandleAppend(Follower& follows, Append& m) {
     m.prev_index = commit_;
     m.prev_term = log_.TermAt(commit_);
   }
-  if (!log_.Matches(m.prev_index, m.prev_term)) {
+  const bool matches = log_.Matches(m.prev_index, m.prev_term);
+  if (DeclinesEntries(m)) {
+    // The append counts as a heartbeat. A rejection would make the leader send the entries again at
+    // once. This way they stay in flight, until a later heartbeat is rejected.
+    if (!matches) m.prev_index = std::max(commit_, follows.verified);
+    m.entries.erase(matches ? FirstMissing(log_, m) : m.entries.cbegin(), m.entries.cend());
+  } else if (!matches) {
     RefuseAppend(follows, m);
     return;
   }
@@ -62,10 +78,15 @@ void Core::Impl::HandleAppend(Follower& follows, Append& m) {
   Acknowledge(follows, match);
 }
 
+// A new leader serves no read until it has committed an entry, and no snapshot would help with
+// that. What it needs is bounded by Config::uncommitted_bytes_max.
+bool Core::Impl::DeclinesEntries(const Append& m) const {
+  if (own_.takes_entries) return false;
+  return m.commit > log_.last_index() || log_.TermAt(std::max(commit_, m.commit)) == term_;
+}
+
 bool Core::Impl::TakeEntries(const Append& m) {
-  const auto fresh = std::find_if(m.entries.begin(), m.entries.end(), [this](const EntryPtr& e) {
-    return !log_.Matches(e->index(), e->term());
-  });
+  const auto fresh = FirstMissing(log_, m);
   if (fresh == m.entries.end()) return true;
   const Index first = (*fresh)->index();
   if (first <= log_.last_index()) {

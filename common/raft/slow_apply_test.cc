@@ -87,5 +87,60 @@ TEST_F(SlowApplyTest, AVoterThatAppliesNothingStillMakesAQuorum) {
   EXPECT_EQ(core_->status().commit, Index(21));
 }
 
+// A follower of node 2, with three entries of which the first is committed, and no more disk space.
+class FullFollowerTest : public CoreTest {
+ protected:
+  FullFollowerTest() {
+    Start(3);
+    Send(2, FromLeader(0, 0, 1, {1, 1, 1}), 1);
+    Step(Appended{Term(1), Index(3)});
+    Step(OwnHealth{.health = {}, .takes_entries = false});
+  }
+  // Returns the reply, if it needs no sync.
+  AppendReply Send(std::uint64_t leader, Append append, std::uint64_t commit) {
+    Take();
+    append.commit = Index(commit);
+    append.round = ++round_;
+    From(leader, std::move(append));
+    return out_.send_now.empty() ? AppendReply() : std::get<AppendReply>(out_.send_now[0].message);
+  }
+  std::uint64_t round_ = 0;
+};
+
+TEST_F(FullFollowerTest, AnswersEveryAppendAndKeepsItsLeader) {
+  for (std::uint64_t prev = 2; prev < 50; ++prev) {
+    now_ += 100 * kMillisecond;
+    const AppendReply reply = Send(2, FromLeader(prev, 1, 1, {1, 1}), 3);
+    EXPECT_TRUE(reply.ok) << "a rejection would bring the entries again";
+    EXPECT_EQ(reply.match, Index(3));
+    EXPECT_EQ(reply.round, round_);
+    Step(Timer{});
+  }
+  EXPECT_EQ(core_->status().leader, NodeId(2));
+  EXPECT_EQ(core_->status().last_index, Index(3));
+  EXPECT_EQ(core_->status().commit, Index(3));
+}
+
+TEST_F(FullFollowerTest, AsksForWhatItDeclinedOnceItHasSpace) {
+  Send(2, FromLeader(3, 1, 1, {1, 1}), 3);
+  Step(OwnHealth{});
+  const AppendReply reply = Send(2, FromLeader(5, 1, 1, {}), 3);
+  EXPECT_FALSE(reply.ok);
+  EXPECT_EQ(reply.hint_index, Index(3));
+}
+
+TEST_F(FullFollowerTest, AcknowledgesNothingThatDiffersFromTheLeaders) {
+  EXPECT_EQ(Send(3, FromLeader(3, 2, 2, {2}), 4).match, Index(1));
+  EXPECT_EQ(Send(3, FromLeader(1, 1, 2, {1, 2, 2}), 4).match, Index(2));
+  EXPECT_EQ(core_->status().commit, Index(2));
+}
+
+TEST_F(FullFollowerTest, TakesEntriesUntilANewLeaderHasCommittedOne) {
+  Send(3, FromLeader(3, 1, 2, {1, 2}), 1);
+  EXPECT_EQ(core_->status().last_index, Index(5));
+  Send(3, FromLeader(5, 2, 2, {2}), 5);
+  EXPECT_EQ(core_->status().last_index, Index(5));
+}
+
 }  // namespace
 }  // namespace coppice::raft

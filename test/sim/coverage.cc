@@ -126,6 +126,7 @@ constexpr CoverageLine kLines[] = {
     {"left-with-a-full-store", "... or for its store"},
     {"quorums-that-need-a-slow-voter",
      "the core was a bare quorum with a voter that applies slowly"},
+    {"cores-with-two-slow-voters", "two of its voters applied slowly"},
     {"core-linearizable-reads", "a patient client of the core finished such a read"},
     {"core-leased-reads", "... or such a read"},
     {"core-bounded-reads", "... or such a read"},

@@ -1,5 +1,6 @@
 #include "test/sim/disk.h"
 
+#include <algorithm>
 #include <utility>
 
 namespace coppice::sim {
@@ -85,7 +86,8 @@ Status SimDisk::SyncDirectory(const std::string& directory) {
   return memory_.SyncDirectory(directory);
 }
 StatusOr<std::uint64_t> SimDisk::FreeBytes(const std::string& directory) {
-  return memory_.FreeBytes(directory);
+  COPPICE_ASSIGN_OR_RETURN(const std::uint64_t free, memory_.FreeBytes(directory));
+  return std::min(free, free_bytes_max_);
 }
 StatusOr<std::unique_ptr<io::File>> SimDisk::Lock(const std::string& path) {
   return memory_.Lock(path);

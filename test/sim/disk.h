@@ -34,6 +34,8 @@ class SimDisk final : public io::Disk {
   // The process that just ended took the machine along. Says so once.
   bool TakePowerLoss() { return std::exchange(lost_power_, false); }
   Rng& rng() { return rng_; }
+  // FreeBytes reports no more than this.
+  void SetFreeBytesMax(std::uint64_t bytes) { free_bytes_max_ = bytes; }
   void SetSyncTime(Micros min, Micros max) {
     sync_min_ = min;
     sync_max_ = max;
@@ -58,6 +60,7 @@ class SimDisk final : public io::Disk {
   Rng rng_;
   io::MemoryDisk memory_;
   Process* process_ = nullptr;
+  std::uint64_t free_bytes_max_ = UINT64_MAX;
   std::uint64_t die_in_ = 0;
   bool power_fails_ = false;
   bool lost_power_ = false;

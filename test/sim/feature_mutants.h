@@ -133,6 +133,12 @@ inline constexpr Planted kPlantedInFeatures[] = {
      .by = "W4, W9, W10, W13, W14",
      .known = 4,
      .bias = LostDeleteTables},
+    {.mutant = Mutant::kFullFollowerIsDeaf,
+     .name = "progress: a slow follower fills its disk, and drops heartbeats",
+     .by = "Election, P1-writes, P1-writes-at-a-slow-node, P1-linearizable-reads, P1-locks, "
+           "P1-campaigns",
+     .known = 1,
+     .bias = SlowVoterOnAnAdvisedDisk},
 };
 
 }  // namespace coppice::sim

@@ -34,6 +34,11 @@ constexpr std::string_view kLastingFaults[] = {
     "left-with-a-full-store",
 };
 
+void Recover(Machine& machine) {
+  machine.work_times = {};
+  machine.disk().SetFreeBytesMax(UINT64_MAX);
+}
+
 }  // namespace
 
 Lasting::Lasting(World& world, ClientWorld& plain, ClientWorld& confined)
@@ -52,6 +57,17 @@ void Lasting::SlowDown() {
     Machine& machine = world_.machine(i);
     if (plan.AppliesSlowly(machine.host())) machine.work_times.apply = plan.apply_time;
   }
+}
+
+// The stores here are far smaller than the fixed reserves and the log's preallocation. So the disk
+// has those on top, and the store and the backlog fill the rest.
+void Lasting::Turned(Machine& machine) {
+  const std::uint64_t stores = world_.plan().lasting.disk_stores;
+  if (stores == 0 || machine.work_times.apply == 0) return;
+  node::ReplicaCore& core = machine.tier_of_store()->core();
+  const std::uint64_t space =
+      node::LagVerdict::kDiskReserveBytes + (stores - 1) * core.store().HistoryBytes();
+  machine.disk().SetFreeBytesMax(space - std::min(space, core.applier().overflow_bytes()));
 }
 
 void Lasting::Run() {
@@ -105,11 +121,18 @@ void Lasting::ChooseVoters() {
   }
   const std::size_t quorum = static_cast<std::size_t>(plan.voters) / 2 + 1;
   const std::size_t size = quorum + (rng_.Chance(0.8) ? 0 : 1);
-  while (!others.empty() && healthy_.size() + slow_.size() < size) {
+  // Some voter must be fit to lead.
+  if (others.empty() && slow_.size() > 1) {
+    Recover(world_.machine(static_cast<std::size_t>(slow_.back())));
+    others.push_back(slow_.back());
+    slow_.pop_back();
+  }
+  while (!others.empty() && (healthy_.empty() || healthy_.size() + slow_.size() < size)) {
     healthy_.push_back(AnyOf(others));
     std::erase(others, healthy_.back());
   }
-  if (!slow_.empty() && healthy_.size() + 1 == quorum) {
+  if (slow_.size() > 1) world_.coverage().Add("cores-with-two-slow-voters");
+  if (!slow_.empty() && healthy_.size() < quorum) {
     world_.coverage().Add("quorums-that-need-a-slow-voter");
   }
 }
@@ -220,7 +243,7 @@ void Lasting::End() {
   patients_.clear();
   for (std::size_t i = 0; i < world_.machines(); ++i) {
     world_.machine(i).held_down = false;
-    world_.machine(i).work_times = {};
+    Recover(world_.machine(i));
   }
 }
 

@@ -24,6 +24,8 @@ class Lasting {
 
   // The plan's slow nodes apply slowly from now on, until Run returns.
   void SlowDown();
+  // Call it after each turn of a voter.
+  void Turned(Machine& machine);
   // Call it when all other faults have just been healed. The world has to heal again afterwards.
   void Run();
 

@@ -345,6 +345,11 @@ inline void SlowVoterInTheQuorum(Plan& plan) {
   plan.lasting.memory_limit = 16U << 10;
 }
 
+inline void SlowVoterOnAnAdvisedDisk(Plan& plan) {
+  SlowVoterInTheQuorum(plan);
+  LimitSlowVoters(plan, 6);
+}
+
 // That voter never skips ahead, so it stays many seconds behind.
 inline void SlowHolderNode(Plan& plan) {
   SlowVoterInTheQuorum(plan);

@@ -61,6 +61,7 @@ enum Stream : std::uint64_t {
   kLasting,
   kLastingParts,
   kDeleteTable,
+  kSlowVoters,
 };
 
 void DrawTree(Plan& plan, double share_at_voters) {
@@ -305,7 +306,15 @@ void DrawVolumeLoss(Plan& plan, const PlanChanges& changes) {
 void DrawLasting(Plan& plan, const PlanChanges& changes) {
   const bool fits = !plan.Faultless() && plan.spare_voters == 0 && changes.read_leases <= 0;
   const bool drawn = fits && Rng(plan.seed, kLasting).Chance(0.55);
-  if (changes.lasting < 0 ? drawn : changes.lasting != 0) AddLasting(plan);
+  if (changes.lasting < 0 ? !drawn : changes.lasting == 0) return;
+  AddLasting(plan);
+  LastingPlan& lasting = plan.lasting;
+  if (lasting.slow_voter < 0) return;
+  Rng rng(plan.seed, kSlowVoters);
+  if (rng.Chance(0.7)) LimitSlowVoters(plan, rng.Chance(0.6) ? 6 : 2 + rng.Below(2));
+  if (rng.Chance(0.3) && plan.voters >= 3) {
+    lasting.second_slow_voter = (lasting.slow_voter + 1) % plan.voters;
+  }
 }
 
 }  // namespace
@@ -337,6 +346,12 @@ void AddLasting(Plan& plan) {
   lasting.revokes_late = rng.Chance(0.5);
   if (rng.Chance(0.75)) lasting.memory_limit = std::uint64_t{16U << 10} << rng.Below(7);
   if (rng.Chance(0.5)) lasting.client_bytes = std::size_t{256U << 10} << rng.Below(4);
+}
+
+void LimitSlowVoters(Plan& plan, std::uint64_t disk_stores) {
+  plan.lasting.disk_stores = disk_stores;
+  // With the advised memory, the buffer holds a few percent of the data.
+  plan.tuning.unapplied_bytes = 1U << 10;
 }
 
 std::string_view FaultName(FaultKind kind) {

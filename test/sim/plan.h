@@ -59,15 +59,20 @@ struct LastingPlan {
   bool on = false;
   // The hosts that apply slowly from the first fault until everything is healed; -1: none.
   int slow_voter = -1;
+  int second_slow_voter = -1;
   int slow_learner = -1;
   Micros apply_time = 0;  // of each job of their apply workers
-  int crowd = 0;          // clients that keep retrying a wrong password
+  // The disk of a slow voter, as a multiple of its store; 0: unlimited. The manual advises 6.
+  std::uint64_t disk_stores = 0;
+  int crowd = 0;  // clients that keep retrying a wrong password
   Micros password_time = 0;
   bool revokes_late = false;                // as Patient::RevokeLate
   std::uint64_t memory_limit = UINT64_MAX;  // from which the budget for a backlog follows
   std::size_t client_bytes = SIZE_MAX;      // that clients may make a node hold
 
-  bool AppliesSlowly(int host) const { return host == slow_voter || host == slow_learner; }
+  bool AppliesSlowly(int host) const {
+    return host == slow_voter || host == second_slow_voter || host == slow_learner;
+  }
 };
 
 // What a seed says: the cluster, the network, the clients, and which faults when.
@@ -154,6 +159,8 @@ struct PlanChanges {
 void AddVolumeLoss(Plan& plan);
 // Adds a lasting phase to a plan whose numbers of nodes are final. Its members no longer change.
 void AddLasting(Plan& plan);
+// Gives its slow voters disks of that size, and buffers in proportion.
+void LimitSlowVoters(Plan& plan, std::uint64_t disk_stores);
 Plan MakePlan(std::uint64_t seed, const PlanChanges& changes);
 
 }  // namespace coppice::sim

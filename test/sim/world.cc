@@ -298,6 +298,7 @@ void World::AfterTurn(Machine& machine) {
     safety_.Observe(machine.name(), *voter);
     log_.Take(*voter, scheduler_.now());
     volume_loss_.Turned(machine);
+    if (lasting_ != nullptr) lasting_->Turned(machine);
     NoteMember(machine, voter->tier().facts().node);
     durability_.Turned(machine.name(), *voter);
     elections_.Turned(*machine.process(), *voter);

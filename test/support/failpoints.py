@@ -14,9 +14,11 @@ def arm(cluster, name, line):
     return path
 
 
-def start_all(cluster):
-    """Starts the nodes that are not running so that they obey `arm`, and waits until all are ready."""
-    cluster.launch = lambda node: ([], dict(server_environment(), COPPICE_FAILPOINTS=arm(cluster, node.name, "")))
+def start_all(cluster, before=lambda node: []):
+    """Starts the nodes that are not running so that they obey `arm`, and waits until all are ready. `before` returns
+    the words that precede a node's command."""
+    cluster.launch = lambda node: (before(node),
+                                   dict(server_environment(), COPPICE_FAILPOINTS=arm(cluster, node.name, "")))
     for name in cluster.config["names"]:
         cluster.start(name)
     cluster.wait_ready(cluster.config["names"])

@@ -29,14 +29,20 @@ def wait(predicate):
     return harness.eventually(predicate, PATIENCE_S, 0.1)
 
 
+def mounter(cluster, mib):
+    """Returns a function that gives the words which start a node on a tmpfs of its own."""
+    mount = [*namespaces.unshare("--mount"), "sh", "-c", f'mount -t tmpfs -o size={mib}m,mode=700 v "$0" && exec "$@"']
+    if subprocess.run([*mount, cluster.folder, "true"], capture_output=True, check=False).returncode:
+        raise harness.Skip("mounts are not permitted")
+    return lambda node: [*mount, os.path.join(cluster.folder, node.name)]
+
+
 @contextlib.contextmanager
 def on_volumes(voters, mib, *flags, learners=0):
     """Voters and learners with a tmpfs each, which lasts as long as the process."""
-    mount = [*namespaces.unshare("--mount"), "sh", "-c", f'mount -t tmpfs -o size={mib}m,mode=700 v "$0" && exec "$@"']
     with harness.coppice(voters, learners, 1, {"voter": list(flags)}, started=["p1"], ready=False) as cluster:
-        if subprocess.run([*mount, cluster.folder, "true"], capture_output=True, check=False).returncode:
-            raise harness.Skip("mounts are not permitted")
-        cluster.launch = lambda node: ([*mount, os.path.join(cluster.folder, node.name)], None)
+        mounted = mounter(cluster, mib)
+        cluster.launch = lambda node: (mounted(node), None)
         for node in [*cluster.nodes("voter"), *cluster.nodes("learner")]:
             cluster.start(node.name)
         cluster.wait_ready(cluster.config["names"])

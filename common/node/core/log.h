@@ -52,6 +52,7 @@ class Log {
     bool registry_changed = false;  // since the last step
     bool stuck = false;             // the store cannot take what is committed
     bool failing = false;           // and not only because it stalls (Applier::failing)
+    bool wants_reopen = false;      // the node must close and open again to load a snapshot
     Lag lag;
     LagVerdict verdict;
   };
@@ -95,6 +96,7 @@ class Log {
     bool commit_stalled = false;     // the leader has entries that it cannot commit
     bool etcd_unreachable = false;   // from this attached voter
     std::uint64_t log_free_bytes = UINT64_MAX;  // on the disk of a voter's log
+    bool may_reopen = true;                     // false: not now, as another voter may be doing so
     bool rooted = true;                         // false: a learner has no path to a voter
   };
   virtual Standing standing() const = 0;

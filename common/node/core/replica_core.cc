@@ -237,7 +237,8 @@ void ReplicaCore::TakeArrived(Time now) {
 
 // Returns true if a snapshot is to be installed at the end of this turn.
 bool ReplicaCore::StepCatchUp(Time now) {
-  const SnapshotPlanner::Input input{std::exchange(from_log_.needs_state, {}), status_.skip_to()};
+  const SnapshotPlanner::Input input{std::exchange(from_log_.needs_state, {}), status_.skip_to(),
+                                     status_.verdict().takes_entries};
   if (catch_up_ == nullptr || !snapshots_.Step(now, input, *log_, *catch_up_)) return false;
   const char* const why = snapshots_.WhyReopen(*catch_up_);
   if (why != nullptr) options_.reopen(why);
@@ -298,6 +299,7 @@ void ReplicaCore::StepLog(Time now) {
   StepLessor(now);
   StepSessions(now);
   status_.TellLag(log_->standing(), to_log_);
+  to_log_.wants_reopen = snapshots_.wants_reopen();
   read_leases_.BeforeLog(now, *log_, LeaseProgress(), to_log_);
   log_->Step(now, std::exchange(to_log_, {}), from_log_);
   applier_.KeepMemoryLimit(log_->standing().keeps_memory_limit);

@@ -42,10 +42,14 @@ bool SnapshotPlanner::Step(Time now, const Input& input, const Log& log, CatchUp
         .disk_bytes = reason == Reason::kDisk ? machine_.store().DiskBytes() / 4 * 3 : 0};
     const std::vector<api::Url>* const sources =
         finder_->Find(machine_.registry(), {log.Own(), log.standing().leader, log.Neighbors()});
-    if (sources != nullptr) return catch_up.Want(now, *sources, {reason, at_least, room});
+    // The source's store may be larger than this one by the whole backlog.
+    const std::uint64_t size =
+        reason != Reason::kSlow ? 0 : machine_.store().HistoryBytes() + applier_.overflow_bytes();
+    if (sources != nullptr) return catch_up.Want(now, *sources, {reason, at_least, room, size});
     awaits_sources_ = truncated;
   };
   const std::uint64_t room_to_grow = memory.client_reserve_bytes + memory.margin_bytes;
+  const std::uint64_t room_to_load = memory.client_reserve_bytes / 2;  // as in mvcc::MayLoad
   catch_up.Step(now);
   const int disks_full = catch_up.fetcher().counts().disks_full;
   if (std::exchange(disks_full_, disks_full) != disks_full && MayDiscard()) {
@@ -55,19 +59,21 @@ bool SnapshotPlanner::Step(Time now, const Input& input, const Log& log, CatchUp
   if (catch_up.busy()) {
     ask_at_ = now + kAskInterval;
   } else if (truncated) {
-    // The same bound as mvcc::MayLoad.
-    want(Reason::kTruncated, std::max(*truncated, applier_.given() + 1),
-         memory.client_reserve_bytes / 2);
+    want(Reason::kTruncated, std::max(*truncated, applier_.given() + 1), room_to_load);
   } else if (now >= ask_at_ && (OutOfMemory() || OutOfDisk()) && !log.standing().leads) {
     // Without room to grow, the node would need the next snapshot at once.
     want(OutOfDisk() ? Reason::kDisk : Reason::kMemory, applier_.applied() + 1, room_to_grow);
   } else if (now >= ask_at_ && input.skip_to > applier_.applied()) {
-    want(Reason::kSlow, input.skip_to, room_to_grow + machine_.store().Memory().index);
+    skip_may_reopen_ = !input.takes_entries;
+    want(Reason::kSlow, input.skip_to,
+         skip_may_reopen_ ? room_to_load : room_to_grow + machine_.store().Memory().index);
   }
   const Log::Takes takes = Takes(log, catch_up);
   if (takes == Log::Takes::kNever && catch_up.fetched() != nullptr) catch_up.Drop();
-  applier_.Hold(takes == Log::Takes::kNow);
-  return takes == Log::Takes::kNow && !applier_.lent();
+  wants_reopen_ = takes != Log::Takes::kNever && catch_up.fetched()->state == nullptr;
+  const bool installs = takes == Log::Takes::kNow && (!wants_reopen_ || log.standing().may_reopen);
+  applier_.Hold(installs);
+  return installs && !applier_.lent();
 }
 
 void SnapshotPlanner::BeginMove(Log& log, CatchUp& catch_up) const {
@@ -86,8 +92,9 @@ Log::Takes SnapshotPlanner::Takes(const Log& log, const CatchUp& catch_up) const
   const StateFetcher::Fetched* const fetched = catch_up.fetched();
   if (fetched == nullptr || fetched->applied <= applier_.applied()) return Takes::kNever;
   const bool skips = catch_up.reason() == CatchUp::Reason::kSlow;
-  // Commits may need this voter, so a skip is not worth closing it to load the index.
-  if (log.standing().leads || (skips && fetched->state == nullptr)) return Takes::kNever;
+  if (log.standing().leads) return Takes::kNever;
+  // While this voter counts for commits, a skip is not worth closing it to load the index.
+  if (skips && fetched->state == nullptr && !skip_may_reopen_) return Takes::kNever;
   if (KeepsLog(catch_up))
     return skips || OutOfMemory() || OutOfDisk() ? Takes::kNow : Takes::kNever;
   // The source may have learned of a commit sooner. A log that has the entry soon gives it out.

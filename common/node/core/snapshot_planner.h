@@ -15,6 +15,7 @@ class SourceFinder;
 // SnapshotPlanner decides when a node fetches a snapshot, and whether it still wants one that has
 // arrived. A node needs one if its next entries were truncated, or if it lacks the memory to apply
 // them: the data may have shrunk since. A slow follower fetches one to skip its backlog.
+// It reopens for that only if it has stopped taking entries.
 //
 // A learner also asks for one when its disk is full, if the data has shrunk. If a snapshot does not
 // fit on the disk beside its store, it discards the store. A voter never does, because its store
@@ -24,6 +25,7 @@ class SnapshotPlanner {
   struct Input {
     std::optional<Index> truncated;  // Log::Output::needs_state
     Index skip_to;                   // the least that is worth skipping to; 0: no skip
+    bool takes_entries = true;       // as in LagVerdict
   };
 
   // All arguments outlive this.
@@ -38,6 +40,7 @@ class SnapshotPlanner {
   bool Step(Time now, const Input& input, const Log& log, CatchUp& catch_up);
   // After Step has returned true: why the node must close and open again for it, or null.
   const char* WhyReopen(const CatchUp& catch_up) const;
+  bool wants_reopen() const { return wants_reopen_; }  // as in Log::Input
   bool discards_store() const { return discards_store_; }
   // Begins the installation. `log` must not be stepped until CatchUp::EndMove.
   void BeginMove(Log& log, CatchUp& catch_up) const;
@@ -65,6 +68,8 @@ class SnapshotPlanner {
   Time ask_at_ = 0;     // unless entries were truncated
   int disks_full_ = 0;  // as in StateFetcher::Counts, at the last step
   bool discards_store_ = false;
+  bool skip_may_reopen_ = false;  // of the latest skip
+  bool wants_reopen_ = false;
 };
 
 }  // namespace coppice::node

@@ -30,6 +30,7 @@ void StatusPublisher::RoundAnswered(Time now, const replica::ReadRoundReply& ans
 
 void StatusPublisher::StepJoin(Time now, const Log& log, const CatchUp* catch_up) {
   StepRecovery(now, log, catch_up != nullptr && catch_up->receiving());
+  if (catch_up != nullptr) fetched_bytes_ = catch_up->fetched_bytes();
   const SnapshotProgress replay = ReplayProgress(log);
   const bool fetches = catch_up != nullptr && catch_up->needed();
   const JoinProgress::Effects effects = join_.Step(now, fetches ? catch_up->progress() : replay);
@@ -109,6 +110,7 @@ void StatusPublisher::JudgeLag(const Log::Standing& standing) {
                  .applied_in_term = applier.applied_term() >= standing.term,
                  .overflow_bytes = overflow,
                  .store_bytes = overflow == 0 ? 0 : from_.machine.store().HistoryBytes(),
+                 .fetched_bytes = fetched_bytes_,
                  .log_free_bytes = standing.log_free_bytes,
                  .stuck = applier.stuck(),
                  .apply_fails = applier.failing(),

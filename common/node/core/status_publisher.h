@@ -66,9 +66,12 @@ class StatusPublisher {
   // Judges by the measurements of the last Update, and the applier's present state.
   void TellLag(const Log::Standing& standing, Log::Input& to_log);
   const LagVerdict& verdict() const { return verdict_; }  // the last one
-  // The least entry that this node is to skip to; 0: it is not to skip.
+  // The least entry that this node is to skip to; 0: it is not to skip. It is never beyond the
+  // node's own commit index, because the next commit may need this node.
   Index skip_to() const {
-    return verdict_.skips_ahead ? std::min(meter_.front(), from_.applier.given()) : Index();
+    if (!verdict_.skips_ahead) return {};
+    const Index commit = from_.applier.given();
+    return verdict_.takes_entries ? std::min(meter_.front(), commit) : commit;
   }
 
   // Before each Update. `catch_up` may be null.
@@ -106,6 +109,7 @@ class StatusPublisher {
   Time warn_at_ = 0;             // at the earliest
   bool needs_snapshot_ = false;  // these two as of the last Update
   bool awaits_etcd_ = false;
+  std::uint64_t fetched_bytes_ = 0;  // as of the last StepJoin
   LagMeter meter_{options_.slow_wait};
   LagVerdict verdict_;
   JoinProgress join_;

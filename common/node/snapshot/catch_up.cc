@@ -24,7 +24,7 @@ const char* Describe(CatchUp::Reason reason) {
     case CatchUp::Reason::kDisk:
       return "replaying the log does not fit on the disk";
     case CatchUp::Reason::kSlow:
-      return "the unapplied entries are larger than the store";
+      return "this follower has too many unapplied entries";
   }
   return "the log entries that this node needs were truncated";
 }
@@ -61,8 +61,12 @@ void CatchUp::Want(Time now, const std::vector<api::Url>& sources, const Wish& w
   if (now >= quiet_until_) COPPICE_LOG(kInfo, "{}: fetching a snapshot", Describe(reason_));
   // Such a voter still receives the log.
   upstreams_ = voter_ && reason_ != Reason::kTruncated ? std::vector<api::Url>() : sources;
-  fetcher_.Begin({sources, place_.next_path(), wish.at_least, bytes_per_s_, wish.room,
-                  storage_.disk->FreeBytes(place_.parent()).value_or(UINT64_MAX)});
+  const std::uint64_t free = storage_.disk->FreeBytes(place_.parent()).value_or(UINT64_MAX);
+  const std::uint64_t spare = free - std::min(free, StateFetcher::kLeftFreeBytes);
+  SnapshotRoom room = wish.room;
+  // Only when in doubt, because a source with a limit sends rows, which take longer than files.
+  if (wish.expected_bytes_max > spare) room.disk_bytes = std::max<std::uint64_t>(spare, 1);
+  fetcher_.Begin({sources, place_.next_path(), wish.at_least, bytes_per_s_, room, free});
 }
 
 void CatchUp::Step(Time now) {

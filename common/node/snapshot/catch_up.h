@@ -36,6 +36,8 @@ class CatchUp {
     Reason reason = Reason::kTruncated;
     Index at_least;
     SnapshotRoom room{};
+    // If set, the snapshot must leave the log its disk space, and may be as large as this.
+    std::uint64_t expected_bytes_max = 0;
   };
 
   // `turns` are those of whoever steps it. The storage's disk and the store outlive it.
@@ -55,6 +57,10 @@ class CatchUp {
   // A node that has no upstream has no other reason to take a turn.
   Time NextDeadline() const;
   SnapshotProgress progress() const;
+  // Of the snapshot that is arriving, or waits to be installed.
+  std::uint64_t fetched_bytes() const {
+    return fetched_ ? fetched_->bytes : fetcher_.received_bytes();
+  }
 
   // What was fetched and can take the store's place; null: nothing.
   const StateFetcher::Fetched* fetched() const { return fetched_ ? &*fetched_ : nullptr; }

@@ -4,7 +4,6 @@
 
 #include "common/base/log.h"
 #include "common/base/mutant.h"
-#include "common/mvcc/reserve.h"
 #include "common/node/snapshot/snapshot_writer.h"
 
 namespace coppice::node {
@@ -55,8 +54,7 @@ void StateFetcher::Begin(Request request) {
   patience_ = {};
   StateQuestion::Files files;
   if (!std::exchange(files_failed_, false)) files.format = store_.engine()->FileFormat();
-  files.bytes_max =
-      request_.free_bytes - std::min(request_.free_bytes, 2 * mvcc::kShortOfDiskBytes);
+  files.bytes_max = request_.free_bytes - std::min(request_.free_bytes, kLeftFreeBytes);
   race_.Reset(request_.sources, request_.room, std::move(files));
   turns_.Now();
 }

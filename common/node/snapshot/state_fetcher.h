@@ -11,6 +11,7 @@
 #include "common/api/urls.h"
 #include "common/base/rng.h"
 #include "common/io/turns.h"
+#include "common/mvcc/reserve.h"
 #include "common/mvcc/store.h"
 #include "common/node/snapshot/fetch_depth.h"
 #include "common/node/snapshot/snapshot_progress.h"
@@ -28,6 +29,9 @@ namespace coppice::node {
 // only when another one has answered. Writes on a worker thread. Thread: the core loop's.
 class StateFetcher {
  public:
+  // Of the free disk space, files leave this much. Rows may take it, unless `room` is limited.
+  static constexpr std::uint64_t kLeftFreeBytes = 2 * mvcc::kShortOfDiskBytes;
+
   struct Request {
     std::vector<api::Url> sources;  // best first
     std::string path;               // of the directory; no engine is open there
@@ -75,6 +79,7 @@ class StateFetcher {
   std::string source() const { return source_ ? source_->url().host : std::string(); }
   std::optional<Head> head() const;
   SnapshotProgress progress() const;
+  std::uint64_t received_bytes() const { return transfer_.bytes; }
   std::uint64_t remaining_bytes() const {
     return transfer_.head.last ? 0 : transfer_.total - std::min(transfer_.total, transfer_.bytes);
   }

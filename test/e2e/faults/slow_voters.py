@@ -10,6 +10,7 @@ import time
 
 import harness
 from harness import etcdctl, eventually
+from support import space
 from support.failpoints import arm, start_all
 from support.releases import make_leader
 
@@ -20,13 +21,15 @@ MIB = 1 << 20
 
 
 @contextlib.contextmanager
-def running(*flags, learners=0):
-    """A cluster in which v1 leads. The nodes are killed at the end, because slow ones are slow to stop."""
+def running(*flags, learners=0, disk_mib=0):
+    """A cluster in which v1 leads. The nodes are killed at the end, because slow ones are slow to stop. With
+    `disk_mib`, the followers have disks of that size."""
     extra = {"voter": ["--write-pipeline=always", *flags]}
     with harness.coppice(3, learners, 0, extra, started=["v1"], ready=False) as cluster:
         cluster.kill("v1")
         try:
-            start_all(cluster)
+            mounted = space.mounter(cluster, disk_mib) if disk_mib else lambda node: []
+            start_all(cluster, lambda node: mounted(node) if node.name in VOTERS[1:] else [])
             make_leader(cluster, "v1")
             yield cluster
         finally:
@@ -144,6 +147,91 @@ def slow_voters_delay_no_write(cluster):
     eventually(lambda: all(metric(cluster, name, "coppice_snapshots_installed_total") for name in VOTERS[1:]))
 
 
+def fill(cluster, mib):
+    for part in range(mib):
+        space.put_many(cluster, "v1", [f"a/{part}/{key}" for key in range(4)], MIB // 4)
+
+
+def slow_down(cluster, *names):
+    for name in names:
+        eventually(lambda: behind(cluster, name) <= 0)
+        arm(cluster, name, "apply.before delay=1000")
+
+
+def overwrite(cluster, mib):
+    """Leaves the store as large as it was. No put may fail."""
+    for _ in range(mib // 20):
+        put(cluster, "v1", 200, 100000)
+        compact(cluster, "v1")
+
+
+def assert_undisturbed(cluster, term, names):
+    etcdctl(cluster.node("v1").client, "put", "k", "v", "--command-timeout=30s")
+    assert etcdctl.json(cluster.node("v1").client, "get", "k")["header"]["raft_term"] == term
+    for name in names:
+        assert "suspended until there is disk space" not in cluster.log_text(name)
+
+
+def full_follower_answers_heartbeats(cluster):
+    """Its disk has no space for a snapshot either, so writes wait for it."""
+    term = harness.raft_term(cluster)
+    fill(cluster, 40)
+    slow_down(cluster, "v3")
+    space.fill(cluster, "v3", 70)
+    overwrite(cluster, 60)
+    cluster.kill("v2")
+    eventually(lambda: "its snapshot needs about" in cluster.log_text("v3"), 30)
+    for _ in range(20):
+        etcdctl(cluster.node("v1").client, "get", "k")
+    space.unfill(cluster, "v3")
+    assert_undisturbed(cluster, term, ["v3"])
+
+
+def modest_disk_makes_a_quorum(cluster, dies_first):
+    term = harness.raft_term(cluster)
+    fill(cluster, 75)
+    slow_down(cluster, "v3")
+    if not dies_first:
+        overwrite(cluster, 280)
+    cluster.kill("v2")
+    overwrite(cluster, 280 if dies_first else 20)
+    assert_undisturbed(cluster, term, ["v3"])
+    assert "installed a snapshot" in cluster.log_text("v3")
+    assert "raising the NOSPACE alarm" not in cluster.log_text("v1")
+
+
+def modest_disks_keep_the_leader(cluster):
+    term = harness.raft_term(cluster)
+    fill(cluster, 75)
+    slow_down(cluster, "v2", "v3")
+    overwrite(cluster, 400)
+    assert_undisturbed(cluster, term, VOTERS[1:])
+
+
+def followers_reopen_in_turn(cluster):
+    """A second index does not fit in their memory."""
+    def events():
+        lines = [(line.split()[0], "closes its connections" in line, name) for name in VOTERS[1:]
+                 for line in cluster.log_text(name).splitlines() if re.search("closes its connections|leader is", line)]
+        return [(closes, name) for _, closes, name in sorted(lines)]
+
+    def write():
+        space.put_many(cluster, "v1", [f"b/{key}" for key in range(4)], MIB // 4)
+        space.request(cluster, "v1", "kv/compaction", {"revision": space.put(cluster, "v1")})
+        return {(True, "v2"), (True, "v3")} <= set(events())
+
+    term = harness.raft_term(cluster)
+    while metric(cluster, "v1", "coppice_index_bytes") < 28 * MIB:
+        space.grow_index(cluster, "v1", 1)
+    slow_down(cluster, "v2", "v3")
+    eventually(write, 120, 0)
+    assert_undisturbed(cluster, term, VOTERS[1:])
+    closed = set()
+    for closes, name in events():
+        closed = closed | {name} if closes else closed - {name}
+        assert len(closed) <= 1, events()
+
+
 def restart_leaves_the_backlog_on_disk(cluster):
     arm(cluster, "v2", "worker.apply delay=60000")
     for _ in range(8):
@@ -198,6 +286,14 @@ def main():
         case("two slow followers skip ahead, and fail no write", slow_voters_delay_no_write, small)
         case("a follower that the leader's log has passed makes a quorum", slow_voter_replaces_a_dead_one,
              "--memory-limit=1GiB")
+        case("a slow follower with the advised disk makes a quorum",
+             lambda cluster: modest_disk_makes_a_quorum(cluster, False), small, disk_mib=480)
+        case("it does so if the other follower dies first",
+             lambda cluster: modest_disk_makes_a_quorum(cluster, True), small, disk_mib=480)
+        case("two slow followers with the advised disks keep their leader", modest_disks_keep_the_leader, small,
+             disk_mib=480)
+        case("followers without memory for a second index reopen in turn", followers_reopen_in_turn, space.SMALL,
+             disk_mib=320)
         case("a restart leaves the backlog on disk", restart_leaves_the_backlog_on_disk, small)
         case("hand-overs back off while leading makes each voter slow", hand_overs_back_off, "--election-timeout=500",
              "--heartbeat-interval=50")
@@ -206,6 +302,8 @@ def main():
         case("a leader that stops hands over to the voter that keeps up", successor_keeps_up)
         case("a slow leader hands over", slow_leader_hands_over)
         case("a voter that applies nothing makes a quorum when the other dies", stalled_voter_makes_a_quorum, small)
+        case("a follower that takes no entries answers heartbeats", full_follower_answers_heartbeats, small,
+             disk_mib=480)
     return results.close()
 
 
