@@ -181,16 +181,15 @@ TEST_F(ClientCoreWatch, WithoutALeaderItIsOpenedElsewhere) {
   EXPECT_EQ(h.Sent().watch_start, 11);
 }
 
-TEST_F(ClientCoreWatch, OneWhoseReaderPausedIsResumedAfterItsLastEvent) {
-  Begin(0);
-  Receive(Created(10));
-  Receive(Events(12));
+TEST_F(ClientCoreWatch, AnOversizedRevisionEndsItLikeACompactionButWithItsOwnReason) {
+  Begin(3);
   WatchReply canceled;
-  canceled.header = {0xc0, 90};
   canceled.canceled = true;
-  canceled.cancel_reason = replica::kWatchTooSlow;
+  canceled.compact_revision = 30;
+  canceled.cancel_reason = replica::kWatchTooLarge;
   Receive(canceled);
-  EXPECT_EQ(h.Sent().watch_start, 13);
+  EXPECT_EQ(h.Finished().compact_revision, 30);
+  EXPECT_EQ(h.Finished().status, MakeStatus(StatusCode::kOutOfRange, replica::kWatchTooLarge));
 }
 
 TEST_F(ClientCoreWatch, AnyOtherCancelEndsItWithItsReason) {

@@ -6,8 +6,6 @@ namespace coppice::client {
 namespace {
 
 constexpr std::string_view kNoLeader = "etcdserver: no leader";
-constexpr std::string_view kWatchReadTooSlowly =
-    "etcdserver: watcher took no events for too long and fell out of recent history";
 constexpr std::string_view kTooManyRequests = "etcdserver: too many requests";
 
 bool TooManyRequests(const Status& status) {
@@ -57,7 +55,7 @@ Verdict Judge(Kind kind, const Failed& failed) {
 }
 
 bool MayReopen(std::string_view cancel_reason) {
-  return cancel_reason == kNoLeader || cancel_reason == kWatchReadTooSlowly;
+  return cancel_reason == kNoLeader;
 }
 
 Micros Backoff(const BackoffOptions& options, std::uint32_t pass, Rng& rng) {

@@ -38,7 +38,10 @@ WatchResume::Step WatchResume::OnCreated(const WatchReply& reply) {
 
 WatchResume::Step WatchResume::OnCanceled(const WatchReply& reply) const {
   if (reply.compact_revision != 0) {
-    return End{MakeStatus(StatusCode::kOutOfRange, kCompacted), reply.compact_revision};
+    // The reason may be a revision that is too large or damaged.
+    const std::string_view reason = reply.cancel_reason;
+    return End{MakeStatus(StatusCode::kOutOfRange, reason.empty() ? kCompacted : reason),
+               reply.compact_revision};
   }
   if (MayReopen(reply.cancel_reason)) return Reopen{};
   if (const auto refusal = AuthErrorOfWatch(reply.cancel_reason)) return End{*refusal, 0};

@@ -32,7 +32,7 @@ class Watcher {
   void Cancel();
 
   const Status& status() const { return status_; }
-  // Not 0: what comes next is compacted away. Read the range, and watch from there.
+  // Not 0: what comes next is compacted, too large or damaged. Read the range, then watch again.
   Revision compact_revision() const { return compact_revision_; }
   bool reached() const { return reached_; }            // an endpoint was connected to
   bool login_failed() const { return login_failed_; }  // the last attempt got no token

@@ -256,16 +256,16 @@ void Watches::PostRequests() {
   home.loop_.Post([&home, server = server_, requests = std::move(requests),
                    hasten = std::exchange(hasten_, false)] {
     home.LearnFromMarks();
-    server->OnRequests(home.loop_.now(), requests);
+    server->OnRequests(requests);
     home.hasten_ = home.hasten_ || hasten;
     home.Step();
   });
 }
 
 // A loop's rules must be at least as new as its events, so they travel together.
-void Watches::PostReplies(Time now) {
+void Watches::PostReplies() {
   for (const auto& [other, server] : others_) {
-    std::vector<MuxReply> replies = server->Poll(now);
+    std::vector<MuxReply> replies = server->Poll();
     if (replies.empty()) continue;
     other->loop_.Post([&to = *other, replies = std::move(replies), revision = mux_.revision(),
                        rules = node_.check().shared_rules()]() mutable {
@@ -287,7 +287,7 @@ void Watches::OnTurn(Time now) {
   if (edge_ != nullptr) edge_->Poll(now);
   mux_.Poll(now);
   if (edge_ != nullptr) edge_->Poll(now);
-  PostReplies(now);
+  PostReplies();
   turns_.At(mux_.NextDeadline());
 }
 

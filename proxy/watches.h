@@ -92,7 +92,7 @@ class Watches final : public api::StreamHandler,
   bool AdmitsAtOnce(const Consistency& consistency) override;
   bool HastenProgress() override;
   void PostRequests();
-  void PostReplies(Time now);
+  void PostReplies();
   void OnAdmission(const api::Served& served);
   void LearnFromMarks();
   void OnTurn(Time now) override;

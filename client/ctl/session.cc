@@ -189,11 +189,9 @@ bool IsRefusedInNamespace(const Status& status) {
 }
 
 std::string CancelReason(const etcdserverpb::WatchResponse& reply) {
-  if (reply.compact_revision() != 0) {
-    return "etcdserver: mvcc: required revision has been compacted";
-  }
-  return reply.cancel_reason().empty() ? "etcdserver: mvcc: required revision is a future revision"
-                                       : reply.cancel_reason();
+  if (!reply.cancel_reason().empty()) return reply.cancel_reason();
+  return reply.compact_revision() != 0 ? "etcdserver: mvcc: required revision has been compacted"
+                                       : "etcdserver: mvcc: required revision is a future revision";
 }
 
 std::string Explain(const Status& status) {

@@ -53,17 +53,6 @@ Watcher* WaitingWatchers::TakeReady() {
   return nullptr;
 }
 
-std::vector<Watcher*> WaitingWatchers::BlockedSince(Time time) const {
-  std::vector<Watcher*> found;
-  for (const auto* list : {&full_, &ready_}) {
-    for (const WatchSink* sink : *list) {
-      if (sink->writable || sink->blocked_since > time) continue;
-      found.insert(found.end(), sink->waiting.watchers.begin(), sink->waiting.watchers.end());
-    }
-  }
-  return found;
-}
-
 std::vector<WatchSink*>& WaitingWatchers::ListOf(const WatchSink& sink) {
   return sink.waiting.ready ? ready_ : full_;
 }

@@ -3,7 +3,6 @@
 #include <cstddef>
 #include <vector>
 
-#include "common/base/time.h"
 #include "common/mvcc_types/watch_source.h"
 
 namespace coppice::mvcc {
@@ -27,8 +26,6 @@ class WaitingWatchers {
 
   bool ready() const { return !ready_.empty(); }
   std::size_t size() const { return size_; }
-  // Those whose sinks have been full since `time` or longer.
-  std::vector<Watcher*> BlockedSince(Time time) const;
 
  private:
   std::vector<WatchSink*>& ListOf(const WatchSink& sink);

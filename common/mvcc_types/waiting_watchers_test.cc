@@ -9,7 +9,6 @@
 namespace coppice::mvcc {
 namespace {
 
-using testing::IsEmpty;
 using testing::SizeIs;
 
 struct Sink final : WatchSink {
@@ -23,14 +22,14 @@ class WaitingWatchersTest : public testing::Test {
  protected:
   WaitingWatchersTest() {
     one_.writable = two_.writable = false;
-    one_.blocked_since = 10;
-    two_.blocked_since = 20;
     for (int i = 0; i < 3; ++i) Add(one_);
     for (int i = 0; i < 2; ++i) Add(two_);
   }
   ~WaitingWatchersTest() override {
-    one_.writable = two_.writable = false;
-    for (Watcher* watcher : waiting_.BlockedSince(kNever)) waiting_.Remove(*watcher);
+    Drain(one_);
+    Drain(two_);
+    while (waiting_.TakeReady() != nullptr) {
+    }
   }
   void Add(Sink& sink) { waiting_.Add(watchers_.emplace_back(sink)); }
   void Drain(Sink& sink) {
@@ -74,14 +73,6 @@ TEST_F(WaitingWatchersTest, EachOfASinkHasItsTurn) {
     waiting_.Add(*watcher);
   }
   EXPECT_THAT(seen, SizeIs(3));
-}
-
-TEST_F(WaitingWatchersTest, TellsWhoHasBeenBlockedForLong) {
-  EXPECT_THAT(waiting_.BlockedSince(9), IsEmpty());
-  EXPECT_THAT(waiting_.BlockedSince(10), SizeIs(3));
-  EXPECT_THAT(waiting_.BlockedSince(20), SizeIs(5));
-  waiting_.Remove(watchers_[0]);
-  EXPECT_THAT(waiting_.BlockedSince(10), SizeIs(2));
 }
 
 }  // namespace

@@ -66,8 +66,13 @@ class WatchSink {
   // after OnOpened.
   virtual void OnEvents(Watcher& watcher, const EncodedEventsPtr& events) = 0;
   // The watcher cannot go on, and is gone when this returns. `compact_revision` is 0 if compaction
-  // was not the reason.
+  // was not the reason; the watch may then succeed if it is resumed later or elsewhere.
   virtual void OnCanceled(Watcher& watcher, Revision compact_revision, std::string_view reason) = 0;
+  // Replaces OnCanceled if the watcher needs a revision that is too large or damaged, so that
+  // resuming would fail in the same way. A watch that starts after `last` avoids that revision.
+  virtual void OnUndeliverable(Watcher& watcher, Revision /*last*/, std::string_view reason) {
+    OnCanceled(watcher, 0, reason);
+  }
   // Answers AskProgress with what Complete, or without a watcher CompleteAll, is at this point.
   virtual void OnProgress(Watcher* /*watcher*/, Revision /*complete*/) {}
 
@@ -76,8 +81,6 @@ class WatchSink {
   bool writable = true;
   // The highest revision that any watcher of this sink was told: one with start 0 opens no lower.
   Revision floor = 0;
-  // When it stopped being writable; meaningless while it is.
-  Time blocked_since = 0;
 
   // The source's own: how many of the sink's watchers are behind, and those of them that wait until
   // it is writable (waiting_watchers.h).
@@ -109,7 +112,7 @@ class Watcher {
 //
 // What it gives each watcher (docs/using/watches.md): every event with revision >= start in
 // its range that its filters let pass, once, in revision order, a revision whole, whatever happens
-// to sinks and upstreams; or OnCanceled.
+// to sinks and upstreams; or OnCanceled, or OnUndeliverable.
 class WatchSource {
  public:
   virtual ~WatchSource() = default;
@@ -137,8 +140,6 @@ class WatchSource {
   // answer is dropped if the sink opens a watcher meanwhile, so a sink asks until it has one.
   virtual void AskProgress(Watcher& /*watcher*/) {}
   virtual void AskProgress(WatchSink& /*sink*/, Revision /*least*/) {}
-  // The sink is still full, but its client reads: `blocked_since` has changed.
-  virtual void StillReading(WatchSink& /*sink*/) {}
   // While the source gives a sink events: others may follow in the same turn.
   virtual bool MoreFollows() const = 0;
   // The newest revision known here, for headers that promise nothing.

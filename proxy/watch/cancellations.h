@@ -16,6 +16,7 @@ struct Gap {
   Revision last = 0;              // watchers whose next revision is later can go on
   Revision compact_revision = 0;  // 0: compaction is not the cause
   std::string_view reason;
+  bool undeliverable = false;  // mvcc::WatchSink::OnUndeliverable
 };
 
 // Cancellations decides whether a stream that its backend has canceled is opened again. A
@@ -35,9 +36,13 @@ class Cancellations {
                  replica::kWatchCompacted};
     }
     if (std::exchange(next_, next) != next) attempts_ = 0;
-    if (frame.reason != replica::kWatchTooLarge && ++attempts_ < kAttemptsMax) return std::nullopt;
+    // A stream that has moved repeats revisions that another backend has delivered.
+    const bool needed = frame.last == 0 || frame.last >= next;
+    const bool oversized = needed && frame.reason == replica::kWatchTooLarge;
+    if (!oversized && ++attempts_ < kAttemptsMax) return std::nullopt;
     attempts_ = 0;
-    return Gap{std::max(next, frame.last), 0, frame.reason};
+    return Gap{std::max(next, frame.last), 0, frame.reason,
+               oversized || frame.reason == replica::kWatchDamaged};
   }
 
  private:

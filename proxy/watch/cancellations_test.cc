@@ -52,6 +52,7 @@ TEST_F(BackendCancelsTest, AnOversizedRevisionEndsOnlyTheWatchesThatNeedIt) {
   world_.Settle();
   EXPECT_EQ(wide.reason, replica::kWatchTooLarge);
   EXPECT_EQ(wide.compact_revision, 0);
+  EXPECT_EQ(wide.undeliverable, 2);
   EXPECT_THAT(later.Values(), ElementsAre("3"));
   EXPECT_THAT(untouched.Values(), ElementsAre("3"));
   EXPECT_EQ(touched.events.size(), 1U);
@@ -65,6 +66,7 @@ TEST_F(BackendCancelsTest, AProxyStopsReceivingARevisionBeyondItsOwnLimit) {
   world.model.Commit({{"b", large}, {"c", large}, {"d", large}});
   world.Settle();
   EXPECT_EQ(sink.reason, replica::kWatchTooLarge);
+  EXPECT_EQ(sink.undeliverable, 2);
   EXPECT_EQ(world.backends[0]->hub.watchers(), 0U);
 }
 
@@ -97,13 +99,16 @@ TEST_F(BackendCancelsTest, AnOversizedRevisionInHistoryLeavesLiveWatchesAlone) {
   world_.Settle();
   EXPECT_THAT(past.Values(), ElementsAre("2"));
   EXPECT_EQ(past.reason, replica::kWatchTooLarge);
+  EXPECT_EQ(past.undeliverable, 3);
   EXPECT_THAT(live.Values(), ElementsAre("4"));
 }
 
 TEST_F(BackendCancelsTest, DamagedHistoryIsReadElsewhereOrEndsTheWatch) {
   AddBackend().damaged = true;
   Put("2");
-  EXPECT_EQ(Watch("k", "", 2).reason, replica::kWatchDamaged);
+  const TestSink& sink = Watch("k", "", 2);
+  EXPECT_EQ(sink.reason, replica::kWatchDamaged);
+  EXPECT_EQ(sink.undeliverable, 2);
   AddBackend();
   EXPECT_THAT(Watch("k", "", 2).Values(), ElementsAre("2"));
 }
@@ -112,7 +117,9 @@ TEST_F(BackendCancelsTest, AWatchThatNoBackendAcceptsIsCanceled) {
   world_.link_options.streams_max = 1;
   AddBackend();
   Watch("a", "");
-  EXPECT_EQ(Watch("k", "").reason, "etcdserver: too many requests");
+  const TestSink& refused = Watch("k", "");
+  EXPECT_EQ(refused.reason, "etcdserver: too many requests");
+  EXPECT_EQ(refused.undeliverable, 0) << "its client is to resume it";
   AddBackend();
   EXPECT_FALSE(Watch("k", "").canceled);
 }
@@ -122,6 +129,10 @@ TEST(Cancellations, AStreamThatMakesProgressIsAlwaysRetried) {
   for (Revision next = 2; next < 100; ++next) {
     EXPECT_FALSE(cancellations.Add({0, replica::kWatchTooSlow}, next));
   }
+}
+
+TEST(Cancellations, AnOversizedRevisionThatWasDeliveredAlreadyIsNoGap) {
+  EXPECT_FALSE(Cancellations().Add({0, replica::kWatchTooLarge, 9}, 10));
 }
 
 TEST(Cancellations, TheGapEndsAtTheOversizedRevisionIfTheBackendNamesIt) {

@@ -105,7 +105,7 @@ void CatchUp::OnGap(const Gap& gap) {
   for (std::size_t i = behind.size(); i-- > 0;) {
     // The other cohorts would only wait for the same compaction.
     if (behind[i]->next > last || (!behind[i]->replaying && gap.compact_revision == 0)) continue;
-    all_.shared_.watchers.Cancel(*behind[i], gap.compact_revision, gap.reason);
+    all_.shared_.Cancel(*behind[i], gap);
   }
 }
 

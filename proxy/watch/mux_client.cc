@@ -69,16 +69,7 @@ void MuxClient::Close(mvcc::Watcher& watcher) {
 }
 
 void MuxClient::Drained(mvcc::WatchSink& sink) {
-  const Sink* const known = Find(sink);
-  if (known == nullptr) return;
-  due_.push_back(known->number);
-  if (known->debited > 0) StillReading(sink);  // repeated runs return credit slowly
-}
-
-void MuxClient::StillReading(mvcc::WatchSink& sink) {
-  if (const Sink* const known = Find(sink)) {
-    requests_.push_back({MuxRequest::Kind::kCredit, known->number});
-  }
+  if (const Sink* const known = Find(sink)) due_.push_back(known->number);
 }
 
 const mvcc::KeyRange& MuxClient::RangeOf(const mvcc::Watcher& watcher) const {
@@ -114,9 +105,10 @@ void MuxClient::OnReply(MuxReply reply) {
   const auto it =
       reply.kind == Kind::kSinkProgress ? watchers_.end() : watchers_.find(reply.watcher);
   Watcher* const watcher = it == watchers_.end() ? nullptr : &it->second;
+  const bool ends = reply.kind == Kind::kCanceled || reply.kind == Kind::kUndeliverable;
   if (watcher != nullptr && reply.kind == Kind::kRewound) {
     watcher->rewinding = false;
-  } else if (watcher == nullptr || (watcher->rewinding && reply.kind != Kind::kCanceled)) {
+  } else if (watcher == nullptr || (watcher->rewinding && !ends)) {
     OnSinkReply(std::move(reply));
   } else if (reply.kind == Kind::kReady) {
     watcher->ready = reply.revision;
@@ -250,7 +242,11 @@ bool MuxClient::DeliverNext(Sink& sink) {
     sink.target->OnProgress(&it->second, reply.revision);
   } else {
     const bool others = sink.watchers > 1;
-    sink.target->OnCanceled(it->second, reply.revision, *reply.reason);
+    if (reply.kind == MuxReply::Kind::kCanceled) {
+      sink.target->OnCanceled(it->second, reply.revision, *reply.reason);
+    } else {
+      sink.target->OnUndeliverable(it->second, reply.revision, *reply.reason);
+    }
     Close(it->second);
     return others;
   }

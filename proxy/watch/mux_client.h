@@ -41,7 +41,6 @@ class MuxClient final : public mvcc::WatchSource {
   Revision CompleteAll(const mvcc::WatchSink& /*sink*/) const override { return 0; }
   void AskProgress(mvcc::Watcher& watcher) override;
   void AskProgress(mvcc::WatchSink& sink, Revision least) override;
-  void StillReading(mvcc::WatchSink& sink) override;
   bool MoreFollows() const override { return more_follows_; }
   Revision revision() const override { return revision_; }
 

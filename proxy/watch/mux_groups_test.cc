@@ -42,9 +42,9 @@ class MuxGroups : public testing::Test {
   }
   // Returns the number of replies.
   std::size_t Exchange() {
-    server.OnRequests(world.now, client.TakeRequests());
+    server.OnRequests(client.TakeRequests());
     world.Settle();
-    std::vector<MuxReply> replies = server.Poll(world.now);
+    std::vector<MuxReply> replies = server.Poll();
     const std::size_t count = replies.size();
     client.OnReplies(std::move(replies), world.mux.revision());
     client.Poll();
@@ -112,10 +112,22 @@ TEST_F(MuxGroups, ProgressDoesNotCoverEventsThatAFullSinkHasMissed) {
   EXPECT_EQ(slow.progress, world.model.revision());
 }
 
+TEST_F(MuxGroups, AnUndeliverableRevisionReachesAnotherLoopAsSuch) {
+  world.backends[0]->damaged = true;
+  Put(300);
+  Sink& sink = sinks.emplace_back();
+  sink.watcher = client.Prepare({.range = mvcc::KeyRange::FromWire("k", ""), .start = 2}, sink);
+  for (int i = 0; i < 3; ++i) Exchange();
+  ASSERT_TRUE(client.TryOpen(*sink.watcher));
+  for (int i = 0; i < 3; ++i) Exchange();
+  EXPECT_EQ(sink.compact_revision, 0);
+  EXPECT_EQ(sink.undeliverable, world.model.revision());
+}
+
 TEST_F(MuxGroups, WatchersMayCloseWhileTheirEventsAreOnTheWay) {
   Watch(2);
   Put(1);
-  client.OnReplies(server.Poll(world.now), world.mux.revision());
+  client.OnReplies(server.Poll(), world.mux.revision());
   Put(1);
   for (Sink& sink : sinks) client.Close(*sink.watcher);
   Exchange();

@@ -14,7 +14,7 @@ struct MuxRequest {
   enum class Kind : std::uint8_t {
     kPrepare,
     kOpen,        // `value`: the revision at which the sink was told that it opened
-    kClose,       // also after kCanceled
+    kClose,       // also after kCanceled and kUndeliverable
     kCredit,      // `value`: bytes; negative for events of groups that the sink has queued
     kProgress,    // of the watcher; without one, of the sink once it has reached `value`
     kRewind,      // the watcher has dropped its group's events from revision `value` on
@@ -31,7 +31,8 @@ struct MuxReply {
   enum class Kind : std::uint8_t {
     kReady,  // it may open at `revision` or later
     kEvents,
-    kCanceled,  // `revision`: the compaction's, or 0
+    kCanceled,       // `revision`: the compaction's, or 0
+    kUndeliverable,  // `revision`: the last one that it cannot get
     kProgress,
     kSinkProgress,  // `watcher`: how many kOpen and kRewind of the sink it covers
     kJoined,        // the watcher gets the events of `group`, but none below `revision`
@@ -45,7 +46,7 @@ struct MuxReply {
   Revision revision = 0;
   std::uint64_t group = 0;
   mvcc::EncodedEventsPtr events{};
-  std::unique_ptr<const std::string> reason{};  // of kCanceled
+  std::unique_ptr<const std::string> reason{};  // of kCanceled and kUndeliverable
 };
 
 // The credit of each sink, in bytes by CostOf. One revision may overdraw it.

@@ -44,7 +44,6 @@ struct WatchMuxOptions {
   // A new subscription begins at its first watcher's start if that is at most so far back, which
   // saves a catch-up. Further back, the history would delay the watchers that join it.
   Revision near_revisions = 256;
-  Micros stall_max = 60 * kSecond;  // blocked for so long and off the ring: canceled
   // A subscription that no fresher backend accepts stays at its stale one until it has made no
   // progress for so long.
   Micros stale_wait_max = 5 * kSecond;

@@ -34,11 +34,15 @@ struct MuxServer::Sink final : RemoteSink {
     floor = std::max(floor, events->revision);
     credit -= static_cast<std::int64_t>(CostOf(*events));
     writable = credit > 0;
-    blocked_since = server.now_;
   }
   void OnCanceled(mvcc::Watcher& watcher, Revision compact_revision,
                   std::string_view reason) override {
     Reply(MuxReply::Kind::kCanceled, NumberOf(watcher), compact_revision).reason =
+        std::make_unique<const std::string>(reason);
+    server.watchers_.erase(NumberOf(watcher));
+  }
+  void OnUndeliverable(mvcc::Watcher& watcher, Revision last, std::string_view reason) override {
+    Reply(MuxReply::Kind::kUndeliverable, NumberOf(watcher), last).reason =
         std::make_unique<const std::string>(reason);
     server.watchers_.erase(NumberOf(watcher));
   }
@@ -73,8 +77,7 @@ bool MuxServer::OnGroupEvents(std::uint64_t group, const mvcc::EncodedEventsPtr&
   return true;
 }
 
-void MuxServer::OnRequests(Time now, std::span<const MuxRequest> requests) {
-  now_ = now;
+void MuxServer::OnRequests(std::span<const MuxRequest> requests) {
   for (const MuxRequest& request : requests) {
     std::unique_ptr<Sink>& sink = sinks_[request.sink];
     if (sink == nullptr) sink = std::make_unique<Sink>(*this, request.sink);
@@ -112,7 +115,6 @@ void MuxServer::Handle(Sink& sink, const MuxRequest& request) {
       return;
     case MuxRequest::Kind::kCredit:
       sink.credit += request.value;
-      sink.blocked_since = now_;
       if (!std::exchange(sink.writable, sink.credit > 0) && sink.writable) mux_.Drained(sink);
       return;
     case MuxRequest::Kind::kLoopCredit:
@@ -142,8 +144,7 @@ void MuxServer::Advance(mvcc::Watcher& watcher) {
   }
 }
 
-std::vector<MuxReply> MuxServer::Poll(Time now) {
-  now_ = now;
+std::vector<MuxReply> MuxServer::Poll() {
   for (const std::uint64_t number : std::exchange(ready_, {})) {
     if (const auto it = watchers_.find(number); it != watchers_.end()) Advance(*it->second);
   }

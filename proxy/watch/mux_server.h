@@ -21,9 +21,9 @@ class MuxServer final : private RemoteLoop {
   MuxServer(const MuxServer&) = delete;
   MuxServer& operator=(const MuxServer&) = delete;
 
-  void OnRequests(Time now, std::span<const MuxRequest> requests);
+  void OnRequests(std::span<const MuxRequest> requests);
   // Call it after the mux's Poll. It may give the mux more to do.
-  std::vector<MuxReply> Poll(Time now);
+  std::vector<MuxReply> Poll();
 
  private:
   struct Sink;
@@ -39,7 +39,6 @@ class MuxServer final : private RemoteLoop {
   const std::int64_t window_;
   std::int64_t loop_credit_ = kLoopWindows * window_;
   std::uint64_t last_group_ = 0;
-  Time now_ = 0;
   std::unordered_map<std::uint64_t, std::unique_ptr<Sink>> sinks_;
   std::unordered_map<std::uint64_t, mvcc::Watcher*> watchers_;  // Watcher::id is the number
   std::vector<std::uint64_t> ready_;                            // watchers to advance

@@ -90,12 +90,6 @@ void WatchMux::Poll(Time now) {
   const WatchMuxOptions& options = shared_.options;
   shared_.now = now;
   while (shared_.next_timer() <= now) shared_.timers.begin()->second->OnTimer();
-  if (now >= stalls_at_) {
-    stalls_at_ = now + kSecond;
-    shared_.watchers.CancelStalled(
-        now - options.stall_max, shared_.compact_revision,
-        [](const replica::Cursor& w) { return w.next >= SubscriptionOf(w).ring_first(); });
-  }
   shared_.watchers.Resume(options.resumed_max);
   catch_ups_.Poll();
   feeds_.Poll();
@@ -114,7 +108,7 @@ Time WatchMux::NextDeadline() const {
   if (busy || !shared_.touched.empty()) return shared_.now;
   if (subscriptions_.empty()) return kNever;
   const Time sweep_at = std::min(upstreams_.sweep_at(), feeds_.sweep_at());
-  return std::min({shared_.next_timer(), stalls_at_, std::max(sweep_at, shared_.now)});
+  return std::min(shared_.next_timer(), std::max(sweep_at, shared_.now));
 }
 
 void WatchMux::Maintain(Subscription& s) {

@@ -82,7 +82,6 @@ class WatchMux final : public mvcc::WatchSource {
   Upstreams upstreams_;
   Feeds feeds_{shared_, upstreams_, subscriptions_};
   CatchUps catch_ups_{shared_, upstreams_};
-  Time stalls_at_ = 0;
 };
 
 }  // namespace coppice::proxy

@@ -140,7 +140,6 @@ class RandomMux {
     if (sink == nullptr) return;
     if (sink->writable && rng_.Chance(0.3)) {
       sink->writable = false;
-      sink->blocked_since = world_.now;
     } else if (!sink->writable) {
       Release(*sink, rng_.Chance(0.5) ? UINT64_MAX : 1 + rng_.Below(5));
     }

@@ -421,7 +421,7 @@ TEST_F(WatchMuxTest, SlowWatcherCatchesUpBeyondTheRing) {
 
 TEST(WatchMux, RingsHaveACommonBoundThatTheLargestPay) {
   constexpr std::size_t kBytes = 4000;
-  World world{2, {.rings_bytes = kBytes, .stall_max = 3600 * kSecond}};
+  World world{2, {.rings_bytes = kBytes}};
   const auto open = [&world](TestSink& sink, const char* key, Revision start) {
     world.Prepare(sink, {.range = KeyRange::FromWire(key, ""), .start = start});
     if (start == 0) world.Settle();
@@ -464,18 +464,20 @@ TEST(WatchMux, RingsHaveACommonBoundThatTheLargestPay) {
   EXPECT_EQ(world.mux.ring_bytes(), 0U);
 }
 
-TEST_F(WatchMuxTest, BlockedForAMinuteOffTheRingIsCanceled) {
+TEST_F(WatchMuxTest, ASinkThatIsBlockedForAnHourGoesOnFromHistory) {
   TestSink slow;
   slow.room = 1;
-  slow.blocked_since = world_.now;
   Open(slow, Key("a"));
   for (int i = 0; i < 30; ++i) Put("a", std::to_string(i));
   world_.Settle();
-  EXPECT_FALSE(slow.canceled);
-  world_.now += 61 * kSecond;
+  world_.now += 3600 * kSecond;
   world_.Settle();
-  EXPECT_TRUE(slow.canceled);
-  EXPECT_EQ(slow.compact_revision, 0);
+  ASSERT_FALSE(slow.canceled);
+  slow.writable = true;
+  slow.room = UINT64_MAX;
+  world_.mux.Drained(slow);
+  world_.Settle();
+  EXPECT_EQ(slow.events.size(), 30U);
 }
 
 TEST_F(WatchMuxTest, MalformedFrameIsReported) {

@@ -295,10 +295,10 @@ class Client final : public api::WatchOut {
 struct OtherLoop {
   OtherLoop(World& the_world, std::int64_t window)
       : world(the_world), server(world.mux, window), client(window) {}
-  void Send() { server.OnRequests(world.now, client.TakeRequests()); }
+  void Send() { server.OnRequests(client.TakeRequests()); }
   void Serve() {
     world.mux.Poll(world.now);
-    for (MuxReply& reply : server.Poll(world.now)) replies.push_back(std::move(reply));
+    for (MuxReply& reply : server.Poll()) replies.push_back(std::move(reply));
   }
   void Receive() {
     client.OnReplies(std::exchange(replies, {}), world.mux.revision());

@@ -10,6 +10,11 @@ namespace coppice::proxy {
 using State = MuxWatcher::State;
 using mvcc::EncodedEventsPtr;
 
+void MuxShared::Cancel(replica::Cursor& watcher, const Gap& gap) {
+  if (gap.undeliverable) return watchers.CancelUndeliverable(watcher, gap.last, gap.reason);
+  watchers.Cancel(watcher, gap.compact_revision, gap.reason);
+}
+
 void MuxShared::Link(replica::Cursor& cursor) {
   auto& watcher = static_cast<MuxWatcher&>(cursor);
   Subscription& s = *watcher.subscription;
@@ -132,7 +137,7 @@ bool Subscription::AdvanceTo(const Subscription& wider) {
 void Subscription::Reset(Gap gap) {
   gap.last = std::max(gap.last, complete());
   if (!created() && gap.compact_revision == 0) {
-    gap.last = INT64_MAX;
+    gap = {.last = INT64_MAX, .reason = gap.reason};
     refusal_ = gap.reason;
     NotifyPrepared();
   }
@@ -142,7 +147,7 @@ void Subscription::Reset(Gap gap) {
   const auto cancel = [&](const std::vector<MuxWatcher*>& list) {
     for (std::size_t i = list.size(); i-- > 0;) {
       if (list[i]->next > gap.last) continue;
-      shared_.watchers.Cancel(*list[i], gap.compact_revision, gap.reason);
+      shared_.Cancel(*list[i], gap);
     }
   };
   live_.ForEachList(cancel);

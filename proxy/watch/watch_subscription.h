@@ -34,6 +34,7 @@ struct MuxShared final : private replica::WatcherSet::Owner {
     revision = std::max(revision, committed);
     compact_revision = std::max(compact_revision, compacted);
   }
+  void Cancel(replica::Cursor& watcher, const Gap& gap);
   Time next_timer() const { return timers.empty() ? kNever : timers.begin()->first; }
 
   WatchMuxOptions options;

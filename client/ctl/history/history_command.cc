@@ -190,15 +190,17 @@ class HistoryCommand final : public Command {
     }
     const etcdserverpb::WatchResponse& response = batches.end();
     if (!response.canceled()) return reader.Report(*watcher);
-    if (response.compact_revision() != 0) {
+    // An oversized or damaged revision also comes with a compaction revision.
+    const std::string reason = CancelReason(response);
+    if (reason.find("exceed the memory limit") != std::string::npos) return {};
+    if (response.compact_revision() != 0 && reason.find("damaged") == std::string::npos) {
       return Error(fmt::format(
           "it has been compacted, and changes through revision {} may be missing; an archive may "
           "still have them. To go on without them, use --rev={}",
           response.compact_revision() - 1, response.compact_revision()));
     }
-    if (response.cancel_reason().find("exceed the memory limit") != std::string::npos) return {};
     if (client::AuthErrorOfWatch(response.cancel_reason())) return reader.Report(*watcher);
-    return Error(EscapeControls(CancelReason(response)));
+    return Error(EscapeControls(reason));
   }
 
   // A watch only runs forwards, so this tries ever longer windows back from the present.

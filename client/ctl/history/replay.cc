@@ -105,7 +105,7 @@ class HistoryReplay {
     if (event.kv().mod_revision() <= options_.last && !visit_(event)) options_.last = 0;
   }
 
-  // The cancellation does not name the revision.
+  // The cancellation may have come before earlier changes, so this searches for the next one.
   Outcome Reconstruct() {
     Revision revision = 0;
     if (Outcome failed =

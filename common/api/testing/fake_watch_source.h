@@ -89,6 +89,11 @@ class FakeSource final : public mvcc::WatchSource {
     watcher.sink->OnCanceled(watcher, compact, reason);
     Close(watcher);
   }
+  void CancelUndeliverable(std::int64_t id, Revision last, std::string_view reason) {
+    mvcc::Watcher& watcher = *ById(id).watcher;
+    watcher.sink->OnUndeliverable(watcher, last, reason);
+    Close(watcher);
+  }
 
   std::vector<Entry> entries;
   Revision revision_ = 10;

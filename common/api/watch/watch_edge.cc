@@ -121,13 +121,14 @@ class WatchEdge::Stream final : public WatchOut,
         !finished_ && events_limit_.Spend(now, 0, events.bytes.size())) {
       cost[load::kLimited] = 1;
       paused_at_ = now;
-      session_.Pause(now);
+      session_.Pause();
       WantPoll();
     }
     Charge(range, cost);
   }
   // Charges the first of `unadmitted` once, and returns whether its delay is over.
   bool MayCreate(Time now) {
+    if (unadmitted.front().repeated) return true;
     if (!charged_) {
       load::Cost cost{};
       cost[load::kRequests] = 1;
@@ -453,7 +454,7 @@ bool WatchEdge::AdmitAtOnce(Stream& stream, const WatchSession::Admission& admis
 }
 
 void WatchEdge::OnAdmitted(Stream& stream, const WatchSession::Admission& admission, ReadMode mode,
-                           Status status, Revision revision) {
+                           const Status& status, Revision revision) {
   const mvcc::Error refusal = stream.Check(admission.range);
   if (status.ok() && refusal != mvcc::Error::kNone && mode != ReadMode::kLinearizable) {
     return Admit(stream, admission, Consistency());  // stale rules may lack the token or the grant
@@ -463,9 +464,6 @@ void WatchEdge::OnAdmitted(Stream& stream, const WatchSession::Admission& admiss
     const Consistency needed = Relaxed(stream, admission).value_or(stream.consistency());
     if (needed.mode != mode) return Admit(stream, admission, needed);
   }
-  // If the round after a refusal fails, the session refuses this one watch, and the stream goes on.
-  const bool second = mode == ReadMode::kLinearizable && mode != stream.consistency().mode;
-  if (second && refusal != mvcc::Error::kInvalidToken) status = OkStatus();
   stream.session().OnAdmitted(loop_.now(), admission.ticket, StreamStatusOf(status),
                               stream.EarliestStart(admission, revision));
   Drive(stream);

@@ -40,9 +40,10 @@ class WatchAdmitter {
   virtual ~WatchAdmitter() = default;
   // `done` runs once, on this loop, from within or later; holding it past the stream is harmless.
   // The watch opens at `revision` (0: wherever the source is) or later. An Unavailable or similar
-  // status ends the stream, so that clients retry; others (PermissionDenied, OutOfRange,
-  // FailedPrecondition) refuse this one watch with the message as cancel_reason.
-  // The rules are then at least as new as that revision; the edge checks the caller against them.
+  // status leads to another call, or ends a stream that has no open watch; others
+  // (PermissionDenied, OutOfRange, FailedPrecondition) refuse this one watch with the message as
+  // cancel_reason. The rules are then at least as new as that revision; the edge checks the caller
+  // against them.
   virtual void Admit(const mvcc::KeyRange& range, const Consistency& consistency, Done done) = 0;
   // Whether this loop already meets `consistency`, so that a watch with a start revision needs no
   // call of Admit. If so, the source now knows the compaction in the process's marks.
@@ -117,7 +118,7 @@ class WatchEdge final : public StreamHandler {
   bool AdmitAtOnce(Stream& stream, const WatchSession::Admission& admission);
   void Admit(Stream& stream, WatchSession::Admission admission, const Consistency& consistency);
   void OnAdmitted(Stream& stream, const WatchSession::Admission& admission, ReadMode mode,
-                  Status status, Revision revision);
+                  const Status& status, Revision revision);
   std::optional<Consistency> Relaxed(const Stream& stream,
                                      const WatchSession::Admission& admission);
   Micros RulesAgeMax(const Stream& stream);

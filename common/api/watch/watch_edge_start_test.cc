@@ -266,6 +266,23 @@ TEST_F(WatchStartTest, ARefusalIsConfirmedByARound) {
   EXPECT_EQ(call_.status_, ToStatus(EtcdError::kTimeout));
 }
 
+TEST_F(WatchStartTest, StaleRulesRefuseNoWatchForLackOfAQuorum) {
+  EnableAuthAndLogIn();
+  Ask("serializable");
+  Create(5);
+  Answer();
+  Take();
+  Create(5, "z");
+  Answer();
+  EXPECT_EQ(Answer(ToStatus(EtcdError::kTimeout)).mode, ReadMode::kLinearizable);
+  EXPECT_EQ(Take(), Responses{});
+  driven_.Turn(kSecond);
+  Answer();
+  Answer();
+  EXPECT_TRUE(Take().at(0).canceled);
+  EXPECT_FALSE(call_.finished_);
+}
+
 TEST_F(WatchStartTest, ATokenMeansThatAuthenticationMayBeOn) {
   call_.metadata_.token = "issued elsewhere";
   Create(5);

@@ -1,6 +1,7 @@
 #include "common/api/watch/watch_session.h"
 
 #include <algorithm>
+#include <iterator>
 #include <utility>
 
 #include "common/api/namespace/rewrite.h"
@@ -20,8 +21,7 @@ constexpr std::string_view kDuplicateId = "mvcc: duplicate watch ID provided on 
 
 constexpr std::size_t kShortRange = 128;  // counted as part of kWatcherBytes
 
-// Nothing is wrong with such a request, only with the moment: the stream ends, so that clients try
-// again by themselves. Others are refused one by one.
+// Nothing is wrong with such a request, only with the moment. Others are refused one by one.
 bool Temporary(StatusCode code) {
   return code == StatusCode::kUnavailable || code == StatusCode::kDeadlineExceeded ||
          code == StatusCode::kResourceExhausted || code == StatusCode::kInternal ||
@@ -46,7 +46,7 @@ WatchSession::WatchSession(const WatchSessionOptions& options, mvcc::WatchSource
       now_(now),
       writer_({options.response_bytes_max, options.unsent_bytes_max, options.shared_bytes_min,
                options.key_namespace, options.stripped},
-              header, out, *this, now_) {}
+              header, out, *this) {}
 
 void WatchSession::OnMessage(Time now, std::string_view message) {
   now_ = now;
@@ -141,7 +141,10 @@ void WatchSession::OnAdmitted(Time now, std::uint64_t ticket, const Status& stat
     it->admitted = true;
     it->prepared->floor = std::max(revision, options_.min_revision);
   } else if (Temporary(status.code())) {
-    finish_ = status;
+    if (watchers_.empty()) return EndUnavailable(ReasonOf(status));
+    const WatchCreate& create = it->request.create;
+    postponed_.push_back({ticket, create.range, create.start != 0, /*repeated=*/true});
+    admit_at_ = std::min(admit_at_, now_ + options_.admit_again);
     return;
   } else {
     it->refused = ReasonOf(status);
@@ -151,7 +154,7 @@ void WatchSession::OnAdmitted(Time now, std::uint64_t ticket, const Status& stat
 }
 
 void WatchSession::Pump() {
-  while (writable && !pending_.empty() && Answer(pending_.front())) {
+  while (writable && !finish_.has_value() && !pending_.empty() && Answer(pending_.front())) {
     held_bytes_ -= pending_.front().bytes;
     admitting_ -= pending_.front().asked ? 1 : 0;
     pending_.pop_front();
@@ -177,6 +180,10 @@ bool WatchSession::Open(Pending& pending) {
   mvcc::Watcher& watcher = *pending.prepared;
   std::string refusal = guard_.Refusal(create.range);
   if (refusal.empty()) refusal = LimitRefusal(create);
+  if (refusal == kTooMany && watchers_.empty()) {
+    EndUnavailable("coppice: memory for watches is short: try again, or at another node");
+    return false;
+  }
   if (!refusal.empty()) {
     source_.Close(watcher);
     Refuse(refusal);
@@ -190,8 +197,8 @@ bool WatchSession::Open(Pending& pending) {
   opening_ = nullptr;
   if (!open) {
     // A proxy that reaches no backend must let its client try another endpoint.
-    open_by_ = std::min(open_by_, now_ + options_.open_timeout);
-    if (now_ >= open_by_) finish_ = MakeStatus(StatusCode::kUnavailable, kOpenTimedOut);
+    if (now_ >= open_by_ && watchers_.empty()) EndUnavailable(kOpenTimedOut);
+    if (now_ >= open_by_ || open_by_ == kNever) open_by_ = now_ + options_.open_timeout;
     return false;
   }
   if (create.watch_id == 0) ++next_id_;
@@ -246,10 +253,31 @@ void WatchSession::Cancel(std::int64_t id) {
 
 void WatchSession::OnCanceled(mvcc::Watcher& watcher, Revision compact_revision,
                               std::string_view reason) {
+  if (compact_revision == 0) {
+    Forget(watcher);
+    return EndUnavailable(reason);
+  }
+  if (!closed_) header_.marks().compaction.Raise(compact_revision);
+  SendCanceled(watcher, compact_revision, reason);
+}
+
+// Nothing was compacted, so only the client may see this compaction revision.
+void WatchSession::OnUndeliverable(mvcc::Watcher& watcher, Revision last, std::string_view reason) {
+  SendCanceled(watcher, last + 1, reason);
+}
+
+// etcd's Go client resumes after Unavailable, but gives up after ResourceExhausted and others.
+void WatchSession::EndUnavailable(std::string_view reason) {
+  if (closed_ || finish_.has_value()) return;
+  finish_ = MakeStatus(StatusCode::kUnavailable, reason);
+  out_.WantPoll();
+}
+
+void WatchSession::SendCanceled(mvcc::Watcher& watcher, Revision compact_revision,
+                                std::string_view reason) {
   const Revision told = std::min(watcher.floor, floor);
   Forget(watcher);
   if (closed_) return;
-  header_.marks().compaction.Raise(compact_revision);
   writer_.Send(told, {.watch_id = watcher.id,
                       .canceled = true,
                       .compact_revision = compact_revision,
@@ -289,8 +317,7 @@ void WatchSession::OnEvents(mvcc::Watcher& watcher, const mvcc::EncodedEventsPtr
   writer_.AddEvents(watcher, events, (watcher.flags & kFragment) != 0, source_.MoreFollows());
 }
 
-void WatchSession::Pause(Time now) {
-  now_ = now;
+void WatchSession::Pause() {
   paused_ = true;
   writer_.Block();
 }
@@ -298,10 +325,6 @@ void WatchSession::Pause(Time now) {
 void WatchSession::OnDrained(Time now) {
   now_ = now;
   if (writable || finish_.has_value()) return;
-  if (writer_.sends_large() || paused_) {
-    blocked_since = now_;  // it reads
-    source_.StillReading(*this);
-  }
   if (writer_.sends_large() && !writer_.ContinueLarge()) return;
   if (paused_) return;
   writable = true;
@@ -315,19 +338,27 @@ void WatchSession::Poll(Time now) {
   guard_.Sweep();
   while (!guard_.revoked().empty()) {
     mvcc::Watcher& watcher = *watchers_.at(*guard_.revoked().begin());
-    OnCanceled(watcher, 0, guard_.Refuse(mvcc::Error::kPermissionDenied));
+    SendCanceled(watcher, 0, guard_.Refuse(mvcc::Error::kPermissionDenied));
     source_.Close(watcher);
   }
   if (finish_.has_value()) return;
   writer_.Flush();
   Pump();
+  // Progress for the stream would make the client skip the events of a watch that was given up.
+  if (finish_.has_value()) return;
+  if (now_ >= admit_at_) {
+    std::ranges::move(postponed_, std::back_inserter(admissions_));
+    postponed_.clear();
+    admit_at_ = kNever;
+  }
   TryStreamProgress();
   if (notified_ != 0 && now_ >= progress_at_) NotifySome();
 }
 
 Time WatchSession::NextDeadline() const {
   if (guard_.sweeping()) return now_;
-  return std::min(writable ? open_by_ : kNever, notified_ == 0 ? kNever : progress_at_);
+  return std::min(
+      {writable ? open_by_ : kNever, admit_at_, notified_ == 0 ? kNever : progress_at_});
 }
 
 bool WatchSession::Close(std::size_t max) {

@@ -26,7 +26,8 @@ struct WatchSessionOptions {
   std::size_t held_bytes_max = 256U << 20;   // of requests that wait and watchers, as estimated
   std::size_t notified_max = 2000;           // watchers looked at in one Poll, for progress_notify
   Micros progress_interval = 600 * kSecond;  // of progress_notify; up to a tenth is added
-  Micros open_timeout = 7 * kSecond;         // for the source to open an admitted watch
+  Micros open_timeout = 7 * kSecond;         // for the source to open a stream's only watch
+  Micros admit_again = 500 * kMillisecond;   // after an admission has failed for the moment
   Revision min_revision = 0;                 // coppice-min-revision
   std::uint64_t seed = 0;                    // of the jitter
   WatchRights* rights = nullptr;             // outlives the session; null: no checks
@@ -58,6 +59,11 @@ struct WatchSessionOptions {
 // all. Only `created` of an explicit start tells how far the process is, as in etcd: it is not
 // below the process's HighWaterMarks, though the source may be.
 //
+// Clients act on a compaction revision and on the stream's status, and ignore other cancellations.
+// So a watch that cannot get some revision is canceled as if that were compacted, and one that its
+// source gives up for another reason ends the stream as Unavailable. A create that cannot be served
+// for the moment waits, unless the stream has no open watch to lose by ending as Unavailable.
+//
 // Invariants: between `created` and `canceled`, the headers sent to a watch never go back;
 // created.header.revision is start - 1 if start_revision was 0, and then not below any header that
 // the stream has sent.
@@ -67,6 +73,7 @@ class WatchSession final : public mvcc::WatchSink {
     std::uint64_t ticket = 0;
     mvcc::KeyRange range{};
     bool has_start = false;  // its events do not depend on the revision at which it opens
+    bool repeated = false;   // it has been asked for before
   };
 
   WatchSession(const WatchSessionOptions& options, mvcc::WatchSource& source, WatchHeader& header,
@@ -86,8 +93,8 @@ class WatchSession final : public mvcc::WatchSink {
   SharedBytes RestOfMessage() const { return writer_.RestOfMessage(); }
   void Poll(Time now);  // asked for by WantPoll, or NextDeadline passed
   // While paused, it finishes the revision that it has begun, and its watchers fall behind.
-  // OnDrained keeps them from being canceled as stalled, and resumes them after Unpause.
-  void Pause(Time now);  // also from within WatchOut::Count
+  // OnDrained resumes them after Unpause.
+  void Pause();  // also from within WatchOut::Count
   void Unpause() { paused_ = false; }
   bool paused() const { return paused_; }
   // What held_bytes may come to, if that is less than the options say.
@@ -118,6 +125,7 @@ class WatchSession final : public mvcc::WatchSink {
   void OnEvents(mvcc::Watcher& watcher, const mvcc::EncodedEventsPtr& events) override;
   void OnCanceled(mvcc::Watcher& watcher, Revision compact_revision,
                   std::string_view reason) override;
+  void OnUndeliverable(mvcc::Watcher& watcher, Revision last, std::string_view reason) override;
   void OnProgress(mvcc::Watcher* watcher, Revision complete) override;
 
  private:
@@ -150,6 +158,8 @@ class WatchSession final : public mvcc::WatchSink {
   void Refuse(std::string_view reason);
 
   void Cancel(std::int64_t id);
+  void SendCanceled(mvcc::Watcher& watcher, Revision compact_revision, std::string_view reason);
+  void EndUnavailable(std::string_view reason);
   void Forget(mvcc::Watcher& watcher);
   void UpdateSum();
   void TryStreamProgress();
@@ -172,6 +182,8 @@ class WatchSession final : public mvcc::WatchSink {
   const Pending* opening_ = nullptr;  // what TryOpen is called for
   Time open_by_ = kNever;             // of the first pending create, once TryOpen has failed
   std::vector<Admission> admissions_;
+  std::vector<Admission> postponed_;  // asked for again at admit_at_
+  Time admit_at_ = kNever;
   std::optional<Status> finish_;
   WatchWriter writer_;
   WatchGuard guard_{options_.rights, source_, watchers_, out_, finish_};

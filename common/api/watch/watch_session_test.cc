@@ -69,6 +69,82 @@ TEST_F(WatchSessionTest, TemporaryRefusalEndsTheStreamSoThatClientsRetry) {
   EXPECT_EQ(MessageOf(*session_->finish()), "etcdserver: no leader");
 }
 
+TEST_F(WatchSessionTest, AnOverloadedNodeEndsAStreamWithTheCodeThatClientsRetry) {
+  Start();
+  session_->OnMessage(0, CreateMessage({}));
+  session_->OnAdmitted(0, session_->TakeAdmissions()[0].ticket,
+                       MakeStatus(StatusCode::kResourceExhausted, "busy"), 0);
+  EXPECT_EQ(session_->finish(), MakeStatus(StatusCode::kUnavailable, "busy"));
+}
+
+TEST_F(WatchSessionTest, BesideAnOpenWatchAFailedAdmissionIsRepeatedAfterAPause) {
+  Start();
+  Create({});
+  out_.Take();
+  session_->OnMessage(0, CreateMessage({}));
+  const std::uint64_t ticket = session_->TakeAdmissions().at(0).ticket;
+  for (const StatusCode code : {StatusCode::kUnavailable, StatusCode::kResourceExhausted}) {
+    session_->OnAdmitted(now_, ticket, MakeStatus(code, "not now"), 0);
+    session_->Poll(now_);
+    EXPECT_THAT(session_->TakeAdmissions(), IsEmpty());
+    session_->Poll(now_ = session_->NextDeadline());
+    ASSERT_THAT(session_->TakeAdmissions(), SizeIs(1));
+  }
+  source_.Emit(0, 11, {"e"});
+  source_.revision_ = 11;
+  session_->OnAdmitted(now_, ticket, OkStatus(), 11);
+  EXPECT_THAT(out_.Take(), ElementsAre(Response{.header = 11, .id = 0, .events = 1},
+                                       Response{.header = 11, .id = 1, .created = true}));
+  EXPECT_FALSE(session_->finish().has_value());
+  EXPECT_EQ(session_->NextDeadline(), kNever);
+}
+
+TEST_F(WatchSessionTest, AWatchWaitsForItsSourceForAsLongAsAnotherIsOpen) {
+  Start();
+  Create({});
+  source_.hold = true;
+  Create({});
+  for (int i = 0; i < 3; ++i) session_->Poll(session_->NextDeadline());
+  EXPECT_FALSE(session_->finish().has_value());
+  source_.Cancel(0, 9, "gone");
+  session_->Poll(session_->NextDeadline());
+  EXPECT_EQ(session_->finish(),
+            MakeStatus(StatusCode::kUnavailable, "etcdserver: request timed out"));
+}
+
+TEST_F(WatchSessionTest, AnUndeliverableRevisionLooksCompactedOnlyToTheClient) {
+  Start();
+  Create({});
+  out_.Take();
+  source_.CancelUndeliverable(0, 11, "large");
+  EXPECT_THAT(out_.Take(),
+              ElementsAre(Response{
+                  .header = 10, .id = 0, .canceled = true, .compact = 12, .reason = "large"}));
+  EXPECT_EQ(header_.marks().compaction.get(), 0);
+  EXPECT_FALSE(session_->finish().has_value());
+}
+
+TEST_F(WatchSessionTest, AWatchThatItsSourceGivesUpEndsTheStreamBeforeAnyProgress) {
+  Start();
+  Create({});
+  Create({});
+  Send(kProgressMessage);
+  out_ = {};
+  source_.Cancel(0, 0, "no backend takes it");
+  EXPECT_TRUE(out_.want_poll);
+  session_->Poll(0);
+  EXPECT_THAT(out_.Take(), IsEmpty());
+  EXPECT_EQ(session_->finish(), MakeStatus(StatusCode::kUnavailable, "no backend takes it"));
+}
+
+TEST_F(WatchSessionTest, AStreamWithoutRoomForItsFirstWatchEndsAsUnavailable) {
+  Start({.watchers_max = 0});
+  Create({});
+  EXPECT_THAT(out_.Take(), IsEmpty());
+  ASSERT_TRUE(session_->finish().has_value());
+  EXPECT_EQ(session_->finish()->code(), StatusCode::kUnavailable);
+}
+
 TEST_F(WatchSessionTest, MalformedRequestEndsTheStreamAndAnUnknownOneDoesNot) {
   Start();
   Send("");
@@ -155,11 +231,12 @@ TEST_F(WatchSessionTest, CanceledBeforeAnyEventTellsWhatIsBeforeItsStart) {
   EXPECT_THAT(out_.Take(), ElementsAre(Response{.header = 10, .id = 0, .created = true},
                                        Response{.header = 10, .id = 1, .created = true}));
   source_.Cancel(0, 9, "gone");
-  source_.Cancel(1, 0, "slow");
+  source_.Cancel(1, 25, "gone");
   EXPECT_THAT(
       out_.Take(),
-      ElementsAre(Response{.header = 4, .id = 0, .canceled = true, .compact = 9, .reason = "gone"},
-                  Response{.header = 10, .id = 1, .canceled = true, .reason = "slow"}));
+      ElementsAre(
+          Response{.header = 4, .id = 0, .canceled = true, .compact = 9, .reason = "gone"},
+          Response{.header = 10, .id = 1, .canceled = true, .compact = 25, .reason = "gone"}));
 }
 
 TEST_F(WatchSessionTest, ANewWatchDoesNotStartBelowWhatItsStreamWasTold) {

@@ -188,9 +188,4 @@ std::size_t WatchWriter::SendFragment(Large& large) {
   return size;
 }
 
-void WatchWriter::Block() {
-  sink_.writable = false;
-  sink_.blocked_since = now_;
-}
-
 }  // namespace coppice::api

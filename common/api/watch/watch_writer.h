@@ -57,10 +57,9 @@ class WatchWriter {
     std::string_view cancel_reason{};
   };
 
-  // Keeps all references; `now` is the session's time.
-  WatchWriter(Limits limits, WatchHeader& header, WatchOut& out, mvcc::WatchSink& sink,
-              const Time& now)
-      : limits_(limits), header_(header), out_(out), sink_(sink), now_(now) {}
+  // Keeps all references.
+  WatchWriter(Limits limits, WatchHeader& header, WatchOut& out, mvcc::WatchSink& sink)
+      : limits_(limits), header_(header), out_(out), sink_(sink) {}
 
   // `revision`: of its header.
   void Send(Revision revision, const Response& response);
@@ -73,7 +72,7 @@ class WatchWriter {
   void Forget(const mvcc::Watcher& watcher) {
     if (large_ && large_->watcher == &watcher) large_->watcher = nullptr;
   }
-  void Block();
+  void Block() { sink_.writable = false; }
 
   bool sends_large() const { return large_.has_value(); }
   // Sends more of the large revision. Returns true if it is out and the stream has room again.
@@ -113,7 +112,6 @@ class WatchWriter {
   WatchHeader& header_;
   WatchOut& out_;
   mvcc::WatchSink& sink_;
-  const Time& now_;
   Gathered gathered_;
   std::optional<Large> large_;
   std::vector<std::string> after_large_;  // responses that wait for its end

@@ -173,7 +173,7 @@ void WatchService::OnTurn(Time now) {
   hub_.OnView(published_, view.compact_revision);
   if (now - ticked_at_ >= kHubTick) {
     ticked_at_ = now;
-    hub_.Tick(now, store_.RingFirst());
+    hub_.Tick();
   }
   ReadHistory();
   edge_.Poll(now);

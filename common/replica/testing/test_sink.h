@@ -32,6 +32,10 @@ struct TestSink : mvcc::WatchSink {
     reason = why;
     watcher = nullptr;
   }
+  void OnUndeliverable(mvcc::Watcher& ended, Revision last, std::string_view why) override {
+    undeliverable = last;
+    OnCanceled(ended, 0, why);
+  }
   std::vector<std::string> Values() const {
     std::vector<std::string> out;
     for (const mvcc::ModelEvent& event : events) out.push_back(event.value);
@@ -44,6 +48,7 @@ struct TestSink : mvcc::WatchSink {
   Revision opened_at = 0;
   Revision last_revision = 0;
   Revision compact_revision = -1;
+  Revision undeliverable = 0;
   std::string reason;
   std::uint64_t room = UINT64_MAX;
   bool ready = false;

@@ -71,8 +71,6 @@ class HistoryPlanner {
   // The watcher's next read is a lookup.
   void StopScanning(HubWatcher& watcher);
   std::size_t size() const { return size_; }
-  // Parks the full ones among those that scan. Not while a read is out.
-  void ParkFull();
   // The watcher scans because a lookup of its range gave up.
   static bool MustScan(const HubWatcher& watcher);
 
@@ -97,6 +95,7 @@ class HistoryPlanner {
     bool scan_instead = false;
   };
 
+  void ParkFull();
   bool PlanScan(NeedHistory& need);
   bool PlanLookups(NeedHistory& need);
   void PlanLookup(WatchGroup& group, NeedHistory& need);

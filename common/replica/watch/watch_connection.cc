@@ -33,10 +33,13 @@ struct WatchConnection::Stream final : mvcc::WatchSink {
   }
   void OnCanceled(mvcc::Watcher& ended, Revision compact_revision,
                   std::string_view reason) override {
-    Revision last = compact_revision != 0 ? static_cast<Cursor&>(ended).next : 0;
-    if (reason == kWatchTooLarge) last = connection.hub_.oversized();
-    connection.Send(io::FrameType::kWatchCanceled, id,
-                    EncodeWatchCanceled({compact_revision, reason, last}));
+    End({compact_revision, reason, compact_revision != 0 ? static_cast<Cursor&>(ended).next : 0});
+  }
+  void OnUndeliverable(mvcc::Watcher&, Revision last, std::string_view reason) override {
+    End({0, reason, last});
+  }
+  void End(const WatchCanceledFrame& frame) {
+    connection.Send(io::FrameType::kWatchCanceled, id, EncodeWatchCanceled(frame));
     watcher = nullptr;
     rest = nullptr;
     connection.ended_.push_back(Key(id));
@@ -162,7 +165,7 @@ void WatchConnection::SendEvents(Stream& stream) {
   if (stream.rest != nullptr) NoteLagging(stream);
   const bool room = stream.rest == nullptr && HasRoom();
   if (stream.writable && room && stream.credit > 0) return;
-  if (std::exchange(stream.writable, false)) stream.blocked_since = now_;
+  stream.writable = false;
   GoOn(stream);  // or notes what it waits for
 }
 

@@ -157,7 +157,7 @@ void WatchHub::OnCut(WatchGroup& group, const Matching& matching,
     const bool last_try = !matching.targets.empty() || HistoryPlanner::MustScan(*watcher);
     if (events.oversized || (matching.history && last_try)) {
       oversized_ = events.revision;
-      watchers_.Cancel(*watcher, 0, kWatchTooLarge);
+      watchers_.CancelUndeliverable(*watcher, events.revision, kWatchTooLarge);
       continue;
     }
     if (matching.history) {
@@ -273,7 +273,7 @@ void WatchHub::ScanFailed(mvcc::Error error) {
     if (error == mvcc::Error::kCompacted) {
       if (watcher.next < compact_) SkipCompacted(watcher);
     } else if (error == mvcc::Error::kDamaged && watcher.group->prev_kv == prev_kv) {
-      watchers_.Cancel(watcher, 0, kWatchDamaged);
+      watchers_.CancelUndeliverable(watcher, revision_, kWatchDamaged);
     }
   }
 }
@@ -287,13 +287,6 @@ void WatchHub::MatchHistory() {
     watchers_.GoLive(*watcher, revision_);
     ++caught_up_;
   }
-}
-
-void WatchHub::Tick(Time now, Revision ring_first) {
-  scan_failed_ = false;
-  if (!scan_out_) planner_.ParkFull();
-  watchers_.CancelStalled(now - options_.stall_max, compact_,
-                          [=](const Cursor& watcher) { return watcher.next >= ring_first; });
 }
 
 mvcc::Watcher* WatchHub::Prepare(const mvcc::WatchSpec& spec, mvcc::WatchSink& sink) {

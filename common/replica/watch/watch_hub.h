@@ -20,7 +20,6 @@ struct WatchHubOptions {
   std::size_t rows_max = 1000;         // of history in one step
   std::size_t resumed_max = 1000;      // of watchers whose sinks were full, in one step
   Revision cohort_revisions = 10'000;  // watchers this close together share a scan
-  Micros stall_max = 60 * kSecond;     // blocked for so long and off the ring: canceled
   // Of events encoded between two calls of Continue. Whoever sets it calls that in every turn.
   std::size_t step_bytes = SIZE_MAX;
   mvcc::EventMemory memory{};
@@ -33,7 +32,7 @@ struct WatchHubOptions {
 // The watch hub of one loop of a voter or learner: gives the applied revisions to the watchers
 // whose range they touch, and brings those that are behind up from history.
 //
-// Pure: batches, read history and `now` in; calls to sinks and NeedHistory out. Thread: its loop.
+// Pure: batches and read history in; calls to sinks and NeedHistory out. Thread: its loop.
 //
 // A watcher is behind (watcher_set.h) because it started in the past, its sink was full, or the hub
 // skipped revisions. HistoryPlanner decides what is read for it.
@@ -68,9 +67,8 @@ class WatchHub final : public mvcc::WatchSource, private WatcherSet::Owner {
   bool paused() const { return ticket_.waits(); }
   // Whether the next revision matters even if it touches no watched range.
   bool AwaitsRevision() const { return !refused_.empty() || progress_asked_at_ == revision_; }
-  // About once a second: cancels who has been blocked for too long. `ring_first` is the oldest
-  // revision of the ring.
-  void Tick(Time now, Revision ring_first);
+  // About once a second: history that could not be read is asked for again.
+  void Tick() { scan_failed_ = false; }
 
   // --- Effects. Ask after inputs, until it gives nothing.
   std::optional<NeedHistory> PollHistory();

@@ -87,6 +87,7 @@ TEST_F(WatchHubTest, WatchersForWhoseEventsThereIsNoRoomAreCanceled) {
   hub.OnBatch(model_.Commit({{"b", large}, {"c", large}, {"d", large}}));
   EXPECT_TRUE(all.canceled);
   EXPECT_EQ(all.reason, kWatchTooLarge);
+  EXPECT_EQ(all.undeliverable, 2);
   EXPECT_FALSE(one.canceled);
   EXPECT_THAT(one.Values(), ElementsAre(large));
   hub.OnBatch(model_.Commit({{"b", "small"}}));
@@ -106,7 +107,7 @@ TEST_F(WatchHubTest, HistoryThatCannotBeReadIsAskedForOnceASecond) {
     hub_.OnView(2, 0);
   }
   EXPECT_EQ(asked, 1);
-  hub_.Tick(kSecond, 1);
+  hub_.Tick();
   hub_.OnView(2, 0);
   AnswerHistory();
   EXPECT_THAT(sink.Values(), ElementsAre("1"));
@@ -124,6 +125,7 @@ TEST_F(WatchHubTest, WhoNeedsWhatIsDamagedIsToldAndTheOthersGoOn) {
   hub_.OnHistory({.error = mvcc::Error::kDamaged});
   EXPECT_TRUE(before.canceled);
   EXPECT_EQ(before.reason, kWatchDamaged);
+  EXPECT_EQ(before.undeliverable, 2);
   EXPECT_FALSE(sink.canceled);
   hub_.OnView(2, 0);
   AnswerHistory();
@@ -240,22 +242,6 @@ TEST_F(WatchHubTest, SomeOfAFullSinksWatchersGoOnInEachStepAndAllInTheEnd) {
     EXPECT_THAT(sink.Values(), ElementsAre("1"));
     EXPECT_EQ(hub_.CompleteAll(sink), 2);
   }
-}
-
-TEST_F(WatchHubTest, BlockedSinkIsCanceledOnlyOffTheRingAndAfterAMinute) {
-  TestSink slow;
-  slow.room = 1;
-  slow.blocked_since = 5 * kSecond;
-  Open(slow, Key("a"));
-  for (const char* value : {"1", "2", "3"}) Put("a", value);
-  hub_.Tick(65 * kSecond, 3);
-  EXPECT_FALSE(slow.canceled) << "3 is still in the ring";
-  hub_.Tick(64 * kSecond, 4);
-  EXPECT_FALSE(slow.canceled);
-  hub_.Tick(65 * kSecond, 4);
-  EXPECT_TRUE(slow.canceled);
-  EXPECT_EQ(slow.compact_revision, 0);
-  EXPECT_EQ(slow.reason, kWatchTooSlow);
 }
 
 TEST_F(WatchHubTest, WatchersCloseTogetherShareAScan) {

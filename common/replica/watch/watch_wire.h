@@ -49,8 +49,8 @@ bool DecodeWatchEvents(std::string_view payload, mvcc::EncodedEvents& out);
 struct WatchCanceledFrame {
   Revision compact_revision = 0;
   std::string_view reason{};  // has no NUL
-  // The revision that was too large, or a compacted one that may have changed the range. A stream
-  // that starts after it may succeed. 0: unknown.
+  // The revision that was too large, the newest that may be damaged, or a compacted one that may
+  // have changed the range. A stream that starts after it may succeed. 0: unknown.
   Revision last = 0;
 };
 std::string EncodeWatchCanceled(const WatchCanceledFrame& frame);

@@ -1,7 +1,5 @@
 #include "common/replica/watch/watcher_set.h"
 
-#include "common/replica/watch/watch_events.h"
-
 namespace coppice::replica {
 
 using State = Cursor::State;
@@ -48,6 +46,11 @@ void WatcherSet::Cancel(Cursor& watcher, Revision compact_revision, std::string_
   Close(watcher);
 }
 
+void WatcherSet::CancelUndeliverable(Cursor& watcher, Revision last, std::string_view reason) {
+  watcher.sink->OnUndeliverable(watcher, last, reason);
+  Close(watcher);
+}
+
 void WatcherSet::FallBehind(Cursor& watcher, Revision next) {
   Leave(watcher);
   watcher.next = next;
@@ -75,16 +78,6 @@ void WatcherSet::Resume(std::size_t max) {
     owner_.Unlink(*watcher);
     watcher->state = State::kBehind;
     owner_.Link(*watcher);
-  }
-}
-
-void WatcherSet::CancelStalled(Time since, Revision compact_revision,
-                               const std::function<bool(const Cursor&)>& in_ring) {
-  for (mvcc::Watcher* blocked : waiting_.BlockedSince(since)) {
-    auto& watcher = static_cast<Cursor&>(*blocked);
-    if (in_ring(watcher)) continue;
-    const bool compacted = watcher.next < compact_revision;
-    Cancel(watcher, compacted ? compact_revision : 0, compacted ? kWatchCompacted : kWatchTooSlow);
   }
 }
 

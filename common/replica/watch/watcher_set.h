@@ -88,6 +88,7 @@ class WatcherSet {
   void CountResumed() const;
   void Close(Cursor& watcher);
   void Cancel(Cursor& watcher, Revision compact_revision, std::string_view reason);
+  void CancelUndeliverable(Cursor& watcher, Revision last, std::string_view reason);
   void FallBehind(Cursor& watcher, Revision next);
   // A watcher that was behind now has everything through `complete`.
   void GoLive(Cursor& watcher, Revision complete);
@@ -120,9 +121,6 @@ class WatcherSet {
   void OnDrained(mvcc::WatchSink& sink) { waiting_.OnDrained(sink); }
   // Up to `max` watchers whose sinks have drained stop waiting.
   void Resume(std::size_t max);
-  // Cancels the watchers whose sinks have been full `since` then, unless they are `in_ring`.
-  void CancelStalled(Time since, Revision compact_revision,
-                     const std::function<bool(const Cursor&)>& in_ring);
   bool can_resume() const { return waiting_.ready(); }
   std::size_t waiting() const { return waiting_.size(); }
 

@@ -20,8 +20,8 @@ def a_proxy_passes_on_the_cancellation():
         revision = stubs.ask(channel, "KV", "DeleteRange", prefix).header.revision
         later = watch(**prefix, start_revision=revision + 1)
         stubs.ask(channel, "KV", "Put", {"key": b64("a/other")})
-        assert "exceed the memory limit" in next(wide).cancel_reason
-        assert "exceed the memory limit" in next(watch(**prefix, start_revision=revision)).cancel_reason
+        for ended in (next(wide), next(watch(**prefix, start_revision=revision))):
+            assert "exceed the memory limit" in ended.cancel_reason and ended.compact_revision == revision + 1, ended
         for call in (untouched, later):
             assert [event.kv.key for event in next(call).events] == [b"a/other"]
 

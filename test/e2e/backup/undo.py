@@ -359,6 +359,8 @@ def a_revision_too_large_for_a_watch():
         again = store.delete("/huge/")
         listed = store.ctl("history", "/huge/", "--prefix", "--min-deletes=1")
         assert re.findall(r"Revision (\d+): 0 put, 10000 deleted", listed) == [str(revision), str(again)], listed
+        followed = store.ctl("history", "/huge/", "--prefix", "--follow", f"--rev={again}", "--limit=1")
+        assert f"Revision {again}: 0 put, 10000 deleted" in followed, followed
         assert "Wrote 0 keys" in store.ctl("undo", revision, "--yes")
 
 

@@ -233,8 +233,9 @@ void StreamChecker::OnCanceled(const WatchReply& reply) {
            fmt::format("canceled, though what it needs, from {} on, is not compacted",
                        watcher.needs));
     }
-  } else if (reply.reason.empty() && !AskedToCancel(reply.watch_id)) {
-    Fail("W4", watcher, reply, "canceled without a reason");
+  } else if (reply.compact_revision == 0 && !AskedToCancel(reply.watch_id) &&
+             !reply.reason.ends_with("permission denied")) {
+    Fail("W4", watcher, reply, "canceled in a way that clients ignore");
   }
   CheckHeaderOf(watcher, reply);
   watchers_.erase(at);

@@ -346,6 +346,14 @@ TEST(CheckWatches, FindsACreationBelowTheSession) {
   EXPECT_THAT(script.Broken(), Contains("session-watch"));
 }
 
+TEST(CheckWatches, FindsACancelThatClientsIgnore) {
+  RunScript script;
+  Fill(script);
+  StreamRecord& stream = Watched(script, {2});
+  script.Cancel(stream, 0, 0).reason = "too slow";
+  EXPECT_THAT(script.Broken(), Contains("W4"));
+}
+
 TEST(CheckWatches, FindsEventsAfterTheCancel) {
   RunScript script;
   Fill(script);
