@@ -182,6 +182,8 @@ Proxy::Proxy(const ProxyOptions& options, process::Host& host, links::Affiliatio
       mvcc::EventLimits::For(runtime_.memory().limit(), 1, options_.watch_buffer_bytes);
   settings.watches.events = {options_.event_limits.value_or(limits), runtime_.memory()};
   settings.watches.events.AddMetrics(metrics_);
+  settings.watches.watch_memory = &watch_memory_;
+  watch_memory_.AddMetrics(metrics_);
   settings.watches.loops = runtime_.io_count();
   settings.on_change = [this](ProxyLoop& loop) { OnChange(loop); };
   settings.started = [this] { return ready_loops_ == runtime_.io_count(); };

@@ -133,6 +133,8 @@ class Proxy {
   const std::uint64_t id_;
   const std::int64_t boot_;
   process::Runtime runtime_;
+  const mvcc::WatchMemory watch_memory_{runtime_.watch_bytes(), runtime_.memory(),
+                                        options_.flags.memory};
   metrics::Registry metrics_;
   const tls::Monitor certificates_ = process::MonitorCertificates(options_.flags, metrics_);
   const process::Tracing tracing_;

@@ -65,8 +65,10 @@ Watches::Watches(io::Loop& loop, ProxyNode& node, Options options)
       mux_({.rings_bytes = options_.buffer_bytes,
             .pause_min = kCatchUpPause,
             .memory = options_.events,
-            .on_compacted = options_.on_compacted},
+            .on_compacted = options_.on_compacted,
+            .watch_memory = options_.watch_memory},
            *this),
+      client_(kMuxWindow, options_.watch_memory),
       turns_(loop, *this) {
   if (Watches* const home = options_.home) {
     server_ =
@@ -93,6 +95,7 @@ void Watches::OnChange() {
     options.rate_limits = options_.rate_limits;
     options.meter = options_.meter;
     options.events = options_.events;
+    options.watch_memory = options_.watch_memory;
     options.marks = &node_.marks();
     options.wake_source = [this] { Step(); };
     edge_ = std::make_unique<api::WatchEdge>(loop_, source(), *this, std::move(options));
@@ -102,9 +105,17 @@ void Watches::OnChange() {
 }
 
 void Watches::Resize(const mvcc::EventLimits& limits) {
-  mux_.ResizeRings(limits.reserved);
+  rings_bytes_max_ = limits.reserved;
+  SizeRings();
   options_.events.SetLimits(limits);
   Step();
+}
+
+// The rings are only a cache, so they yield to the watches.
+void Watches::SizeRings() {
+  const mvcc::WatchMemory* const memory = options_.watch_memory;
+  const std::size_t left = memory == nullptr ? SIZE_MAX : memory->left();
+  mux_.ResizeRings(std::clamp(left, rings_bytes_max_ / 4, rings_bytes_max_));
 }
 
 void Watches::OnStart(rpc::Call& call) {
@@ -283,6 +294,7 @@ void Watches::OnTurn(Time now) {
     return PostRequests();
   }
   if (std::exchange(hasten_, false)) mux_.HastenWatermarks();
+  SizeRings();
   mux_.Poll(now);
   if (edge_ != nullptr) edge_->Poll(now);
   mux_.Poll(now);

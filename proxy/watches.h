@@ -36,12 +36,13 @@ class Watches final : public api::StreamHandler,
     std::uint64_t member_id = 0;
     std::vector<ListenerDefault> listener_defaults;
     std::size_t buffer_bytes = 0;              // for recent events of all subscriptions
-    Budget* memory = nullptr;                  // for what clients' watches hold; null: not counted
+    Budget* memory = nullptr;                  // for watch requests that wait; null: not counted
     Micros progress_interval = 600 * kSecond;  // of progress_notify
     std::shared_ptr<load::RateLimits> rate_limits{};
     api::Meter* meter = nullptr;
     mvcc::EventMemory events{};
     replica::OnCompacted on_compacted{};
+    const mvcc::WatchMemory* watch_memory = nullptr;
     int loops = 1;
     Watches* home = nullptr;  // the first loop's; null: this is it
   };
@@ -91,6 +92,7 @@ class Watches final : public api::StreamHandler,
   void Admit(const mvcc::KeyRange& range, const Consistency& consistency, Done done) override;
   bool AdmitsAtOnce(const Consistency& consistency) override;
   bool HastenProgress() override;
+  void SizeRings();
   void PostRequests();
   void PostReplies(Time now);
   void OnAdmission(const api::Served& served);
@@ -102,6 +104,7 @@ class Watches final : public api::StreamHandler,
   io::Loop& loop_;
   ProxyNode& node_;
   const Options options_;
+  std::size_t rings_bytes_max_ = options_.buffer_bytes;
   WatchMux mux_;
   std::vector<std::pair<Watches*, std::unique_ptr<MuxServer>>> others_;  // at the first loop
   MuxClient client_;                                                     // at the others

@@ -155,7 +155,8 @@ MemoryUse GenerationImpl::MemoryWith(const Footprint& of_keys, const Footprint& 
 ValueBudget GenerationImpl::BudgetOfValues(const StoreOptions& options,
                                            const MemoryUse& use) const {
   const std::uint64_t room = RoomForValues(
-      options.memory, use, options.fragmented_bytes == nullptr ? 0 : options.fragmented_bytes());
+      options.memory, use, options.fragmented_bytes == nullptr ? 0 : options.fragmented_bytes(),
+      options.watch_bytes == nullptr ? 0 : options.watch_bytes->used());
   ValueBudget budget = options.values;
   if (use.values <= room) return budget;
   // The budget counts the values' own bytes, without the allocator's rounding.

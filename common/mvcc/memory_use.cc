@@ -28,10 +28,10 @@ std::uint64_t DiskForDelete(const MemoryPlan& plan, const MemoryUse& use) {
 }
 
 std::uint64_t RoomForValues(const MemoryPlan& plan, const MemoryUse& use,
-                            std::uint64_t fragmented_bytes) {
+                            std::uint64_t fragmented_bytes, std::uint64_t watch_bytes) {
   // The other half of the allocator's part is for pages that it has not returned yet.
   const std::uint64_t excess =
-      fragmented_bytes - std::min(fragmented_bytes, plan.allocator_bytes / 2);
+      watch_bytes + fragmented_bytes - std::min(fragmented_bytes, plan.allocator_bytes / 2);
   const std::uint64_t spare = plan.Spare(use.demand());
   // With no room at all, each write would send the clock hand around the whole index.
   return std::max(spare - std::min(spare, excess), plan.margin_bytes / 4);

@@ -43,9 +43,10 @@ std::uint64_t RoomForRows(const MemoryPlan& plan, const MemoryUse& use, std::uin
 // memory.
 std::uint64_t DiskForDelete(const MemoryPlan& plan, const MemoryUse& use);
 
-// The memory that evictable values may take. `fragmented_bytes` is what the allocator wastes now.
+// The memory that evictable values may take. `fragmented_bytes` is what the allocator wastes now,
+// and `watch_bytes` what watches take.
 std::uint64_t RoomForValues(const MemoryPlan& plan, const MemoryUse& use,
-                            std::uint64_t fragmented_bytes);
+                            std::uint64_t fragmented_bytes, std::uint64_t watch_bytes = 0);
 // How many keys one command can delete: at least one, and UINT64_MAX if it can delete all.
 std::uint64_t DeletableKeys(const MemoryPlan& plan, const MemoryUse& use);
 // Whether a learner may apply a command that adds data. With equal limits, the voters raise

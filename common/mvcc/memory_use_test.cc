@@ -166,5 +166,10 @@ TEST(MemoryUse, AStoreThatIsTooLargeIsDeletedInParts) {
   }
 }
 
+TEST(RoomForValues, ShrinksByWhatWatchesTake) {
+  const MemoryPlan plan = PlanMemory({.limit = 1U << 30});
+  EXPECT_EQ(RoomForValues(plan, {}, 0, 1000), RoomForValues(plan, {}, 0) - 1000);
+}
+
 }  // namespace
 }  // namespace coppice::mvcc::testing

@@ -9,6 +9,7 @@
 #include <utility>
 #include <vector>
 
+#include "common/base/budget.h"
 #include "common/base/entry.h"
 #include "common/base/ids.h"
 #include "common/base/status.h"
@@ -218,6 +219,7 @@ struct StoreOptions {
   // For learners: Open and Apply fail rather than exceed `memory`.
   bool stops_at_memory_limit = false;
   std::uint64_t (*fragmented_bytes)() = nullptr;  // of the allocator; called by any thread
+  const Budget* watch_bytes = nullptr;            // values yield to them; outlives the store
   // How many threads Open and Prepare may keep busy, the caller's included. 1 starts no thread.
   int load_threads = 1;
   void (*on_load)() = nullptr;         // runs once per load, on the caller's thread, first

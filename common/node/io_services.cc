@@ -53,7 +53,8 @@ WatchService::Options WatchOptions(int index, const IoSettings& settings, links:
           settings.frontend.load.limits,
           &meter,
           settings.events,
-          api::CountCompactedWatches(metrics)};
+          api::CountCompactedWatches(metrics),
+          settings.watch_memory};
 }
 
 // Of the time, what reads must leave. Writes come first at a voter, and all rounds of the cluster

@@ -50,6 +50,7 @@ struct IoSettings {
   WaitTracker* waits = nullptr;
   api::HighWaterMarks* marks = nullptr;
   mvcc::EventMemory events;
+  const mvcc::WatchMemory* watch_memory = nullptr;
   // Of all loops together. Each adds the change of its own rate once a second.
   std::shared_ptr<std::atomic<std::int64_t>> requests_per_second =
       std::make_shared<std::atomic<std::int64_t>>(0);

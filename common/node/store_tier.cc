@@ -80,6 +80,7 @@ mvcc::StoreOptions StoreTier::StoreOptions(process::Runtime& runtime,
                     tuning.value_min};
   options.memory = flags.memory;
   options.fragmented_bytes = tuning.fragmented_bytes;
+  options.watch_bytes = &runtime.watch_bytes();
   options.load_threads = tuning.load_threads;
   options.on_load = tuning.on_load;
   options.on_load_thread = tuning.on_load_thread;
@@ -91,6 +92,11 @@ StoreTier::StoreTier(process::Runtime& runtime, std::unique_ptr<mvcc::Store> sto
     : runtime_(runtime),
       store_(std::move(store)),
       options_(std::move(options)),
+      watch_memory_(runtime.watch_bytes(), runtime.memory(), options_.flags.memory,
+                    [this] {
+                      const mvcc::MemoryUse use = store_->Memory();
+                      return use.index + use.values;
+                    }),
       tracing_(options_.flags, options_.hello.role, options_.hello.node_id, runtime.host(),
                metrics_),
       node_tracing_(tracing_.tracer() == nullptr
@@ -175,6 +181,8 @@ IoSettings StoreTier::Settings() {
   const auto limits = mvcc::EventLimits::For(runtime_.memory().limit(), runtime_.io_count());
   settings.events = {options_.tuning.event_limits.value_or(limits), runtime_.memory()};
   settings.events.AddMetrics(metrics_);
+  settings.watch_memory = &watch_memory_;
+  watch_memory_.AddMetrics(metrics_);
   settings.watch_progress_interval = options_.flags.watch_progress_interval;
   return settings;
 }

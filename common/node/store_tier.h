@@ -99,6 +99,7 @@ class StoreTier {
   metrics::Registry metrics_;
   tls::Monitor certificates_ = process::MonitorCertificates(options_.flags, metrics_);
   api::HighWaterMarks marks_;
+  const mvcc::WatchMemory watch_memory_;
   const process::Tracing tracing_;
   const std::unique_ptr<NodeTracing> node_tracing_;
   const std::shared_ptr<io::PeerGate> peer_gate_;

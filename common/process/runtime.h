@@ -34,6 +34,7 @@ class Runtime {
   int threads() const { return static_cast<int>(loops_.size()); }
   bool one_loop() const { return loops_.size() == 1; }
   Budget& memory() { return memory_; }
+  Budget& watch_bytes() { return watch_bytes_; }  // only a sum: mvcc::WatchMemory has the limit
 
   // Runs every loop, the core's on the calling thread, until Stop. SIGTERM and SIGINT call
   // `on_signal` on the core's loop (a second one ends the process at once).
@@ -43,6 +44,7 @@ class Runtime {
  private:
   Host& host_;
   Budget memory_;
+  Budget watch_bytes_{SIZE_MAX};
   std::vector<std::unique_ptr<io::Loop>> loops_;
   std::size_t first_io_ = 0;
   std::size_t spare_threads_ = 0;

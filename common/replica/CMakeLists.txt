@@ -92,6 +92,7 @@ coppice_library(watch_wire
 coppice_library(watch
   SOURCES
     watch/history_planner.cc
+    watch/quiet_proofs.cc
     watch/shared_events.cc
     watch/watch_connection.cc
     watch/watch_history.cc
@@ -101,6 +102,7 @@ coppice_library(watch
 
 coppice_test(watch_test
   SOURCES
+    watch/quiet_proofs_test.cc
     watch/range_index_test.cc
     watch/shared_events_test.cc
     watch/watch_connection_test.cc

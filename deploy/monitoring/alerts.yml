@@ -45,6 +45,13 @@ groups:
         annotations:
           summary: "{{ $labels.instance }} has nearly used up its memory budget for clients."
           description: Look for clients that read slowly or send many large requests.
+      - alert: CoppiceWatchMemoryNearLimit
+        expr: coppice_watch_memory_bytes / coppice_watch_memory_limit_bytes > 0.8
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} has nearly used up its memory for watches."
+          description: Look for clients that leak watches, or raise --memory-limit.
       - alert: CoppiceRateLimitReloadFailed
         expr: coppice_rate_limit_reload_failed == 1
         for: 5m

@@ -141,6 +141,23 @@ tests:
               summary: a is near its limit of client connections.
               description: Look for leaked connections, raise its open file limit, or add proxies.
 
+  - name: watches above 80% of their memory
+    interval: 1m
+    input_series:
+      - {series: 'coppice_watch_memory_bytes{job="coppice", instance="a"}', values: '85x20'}
+      - {series: 'coppice_watch_memory_bytes{job="coppice", instance="b"}', values: '75x20'}
+      - {series: 'coppice_watch_memory_limit_bytes{job="coppice", instance="a"}', values: '100x20'}
+      - {series: 'coppice_watch_memory_limit_bytes{job="coppice", instance="b"}', values: '100x20'}
+    alert_rule_test:
+      - {alertname: CoppiceWatchMemoryNearLimit, eval_time: 4m}
+      - alertname: CoppiceWatchMemoryNearLimit
+        eval_time: 6m
+        exp_alerts:
+          - exp_labels: {job: coppice, instance: a, severity: warning}
+            exp_annotations:
+              summary: a has nearly used up its memory for watches.
+              description: Look for clients that leak watches, or raise --memory-limit.
+
   - name: memory above 90% of the budget
     interval: 1m
     input_series:

@@ -15,7 +15,16 @@ constexpr std::size_t kWatcherWork = 64;   // ...and one of its watchers
 
 constexpr std::size_t kBacklogKept = 32;  // the capacity that an empty backlog may keep
 
+// With its reference count and its upstream's slot.
+constexpr std::size_t kFeedBytes = sizeof(Feed) + 80;
+
 }  // namespace
+
+Feed::Feed(Feeds& all, Subscription& root)
+    : Upstream(root, /*live=*/true),
+      all_(all),
+      charge_(all.shared_.options.watch_memory, kFeedBytes),
+      mark_{.follows = &root.mark()} {}
 
 Revision Feed::Start() const {
   if (root()->created()) {

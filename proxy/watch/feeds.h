@@ -24,8 +24,7 @@ class Feeds;
 // revision until all of them have it.
 class Feed final : public Upstream {
  public:
-  Feed(Feeds& all, Subscription& root)
-      : Upstream(root, /*live=*/true), all_(all), mark_{.follows = &root.mark()} {}
+  Feed(Feeds& all, Subscription& root);
 
   Subscription* root() const { return subscription_; }  // null once the feed has ended
 
@@ -52,6 +51,7 @@ class Feed final : public Upstream {
   static std::size_t Deliver(const Slice& slice, const mvcc::EncodedEventsPtr& events);
 
   Feeds& all_;
+  mvcc::WatchMemory::Charge charge_;
   Mark mark_;
   bool indexed_ = false;  // its root is in Feeds::roots_
   replica::RangeIndex inner_;

@@ -12,6 +12,9 @@ constexpr std::int64_t kRunsPerWindow = 4;
 // for this fraction, which bounds how long it delays the sink's other watchers.
 constexpr std::int64_t kRepeatDivisor = 16;
 
+constexpr std::size_t kRemoteSinkBytes = 700;
+constexpr std::size_t kRemoteWatcherBytes = 290;  // without its keys
+
 // Returns the same events with a reference count of their own. Otherwise all loops would write to
 // one cache line for each watcher.
 mvcc::EncodedEventsPtr WithLocalCount(mvcc::EncodedEventsPtr events) {
@@ -33,8 +36,10 @@ mvcc::Watcher* MuxClient::Prepare(const mvcc::WatchSpec& spec, mvcc::WatchSink& 
     known = &sinks_[number];
     known->target = &sink;
     known->number = number;
+    charge_.Add(kRemoteSinkBytes);
   }
   ++known->watchers;
+  charge_.Add(kRemoteWatcherBytes + mvcc::KeyBytesOf(spec.range));
   Watcher& watcher = watchers_.try_emplace(number, sink).first->second;
   watcher.owner = known;
   watcher.number = number;
@@ -62,8 +67,10 @@ void MuxClient::Close(mvcc::Watcher& watcher) {
                          static_cast<Watcher&>(watcher).number};
   requests_.push_back(close);
   Leave(static_cast<Watcher&>(watcher));
+  charge_.Remove(kRemoteWatcherBytes + mvcc::KeyBytesOf(RangeOf(watcher)));
   watchers_.erase(close.watcher);
   if (--sink.watchers != 0) return;
+  charge_.Remove(kRemoteSinkBytes);
   by_target_.erase(sink.target);
   sinks_.erase(close.sink);
 }

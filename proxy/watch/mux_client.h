@@ -8,6 +8,7 @@
 #include <utility>
 #include <vector>
 
+#include "common/mvcc_types/watch_memory.h"
 #include "proxy/watch/mux_messages.h"
 
 namespace coppice::proxy {
@@ -24,7 +25,8 @@ namespace coppice::proxy {
 // Pure. Thread: its loop's.
 class MuxClient final : public mvcc::WatchSource {
  public:
-  explicit MuxClient(std::int64_t window = kMuxWindow) : window_(window) {}
+  explicit MuxClient(std::int64_t window = kMuxWindow, const mvcc::WatchMemory* memory = nullptr)
+      : window_(window), charge_(memory) {}
 
   // `revision` is the mux's.
   void OnReplies(std::vector<MuxReply> replies, Revision revision);
@@ -94,6 +96,7 @@ class MuxClient final : public mvcc::WatchSource {
   void DeliverRun(Sink& sink);
 
   const std::int64_t window_;
+  mvcc::WatchMemory::Charge charge_;  // of sinks and watchers, here and at the MuxServer
   // Looked up only: no order shows. A sink is known while it has watchers.
   std::unordered_map<std::uint64_t, Watcher> watchers_;
   std::unordered_map<std::uint64_t, Sink> sinks_;

@@ -4,6 +4,7 @@
 #include <cstdint>
 
 #include "common/io/transport/frame.h"
+#include "common/mvcc_types/watch_memory.h"
 #include "common/mvcc_types/watch_source.h"
 #include "common/replica/watch/watcher_set.h"
 
@@ -61,6 +62,7 @@ struct WatchMuxOptions {
   Micros pause_min = 0;  // that a catch-up waits for full sinks, which may be on other loops
   mvcc::EventMemory memory{};
   replica::OnCompacted on_compacted{};
+  const mvcc::WatchMemory* watch_memory = nullptr;  // outlives the mux; or null
 };
 
 }  // namespace coppice::proxy

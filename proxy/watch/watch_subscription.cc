@@ -10,6 +10,19 @@ namespace coppice::proxy {
 using State = MuxWatcher::State;
 using mvcc::EncodedEventsPtr;
 
+namespace {
+
+// With its places in a list and in its stream's map.
+constexpr std::size_t kMuxWatcherBytes = sizeof(MuxWatcher) + 32;
+
+// With its node in the map, whose key is a second copy of the range.
+std::size_t BytesOfSubscription(const mvcc::KeyRange& range) {
+  constexpr std::size_t kNodeAndListsBytes = 112;
+  return sizeof(SubscriptionMap::value_type) + kNodeAndListsBytes + 2 * mvcc::KeyBytesOf(range);
+}
+
+}  // namespace
+
 void MuxShared::Link(replica::Cursor& cursor) {
   auto& watcher = static_cast<MuxWatcher&>(cursor);
   Subscription& s = *watcher.subscription;
@@ -41,10 +54,17 @@ void MuxShared::Delete(replica::Cursor& cursor) {
   Subscription& s = SubscriptionOf(cursor);
   delete static_cast<MuxWatcher*>(&cursor);
   --s.watchers_;
+  charge.Remove(kMuxWatcherBytes);
   s.Touch();
 }
 
+Subscription::Subscription(mvcc::KeyRange the_range, bool prev_kv, MuxShared& shared)
+    : RangeEntry(std::move(the_range)), prev_kv_(prev_kv), shared_(shared) {
+  shared_.charge.Add(BytesOfSubscription(range));
+}
+
 Subscription::~Subscription() {
+  shared_.charge.Remove(BytesOfSubscription(range));
   if (timer_) shared_.timers.erase(*timer_);
   shared_.ring_bytes -= ring_bytes_;
   live_.ForEachList([](const auto& list) {
@@ -167,6 +187,7 @@ MuxWatcher* Subscription::Add(const mvcc::WatchSpec& spec, mvcc::WatchSink& sink
   watcher->subscription = this;
   replica::AddToList(prepared_, *watcher);
   ++watchers_;
+  shared_.charge.Add(kMuxWatcherBytes);
   Touch();
   return watcher;
 }
@@ -240,7 +261,8 @@ bool Subscription::ReplayRingTo(MuxWatcher& watcher) {
 }
 
 Subscription::Ring::const_iterator Subscription::FindInRing(Revision next) const {
-  return std::ranges::lower_bound(ring_, next, {}, &mvcc::EncodedEvents::revision);
+  const auto first = ring_.begin() + static_cast<std::ptrdiff_t>(ring_head_);
+  return std::ranges::lower_bound(first, ring_.end(), next, {}, &mvcc::EncodedEvents::revision);
 }
 
 void Subscription::ExtendRing(Revision first, Revision end) {
@@ -249,12 +271,16 @@ void Subscription::ExtendRing(Revision first, Revision end) {
 
 void Subscription::TrimRing(std::size_t bytes_max) {
   while (ring_bytes_ > bytes_max) {
-    const std::size_t cost = CostOf(*ring_.front());
-    ring_first_ = ring_.front()->revision + 1;
+    const EncodedEventsPtr oldest = std::move(ring_[ring_head_++]);
+    const std::size_t cost = CostOf(*oldest);
+    ring_first_ = oldest->revision + 1;
     ring_bytes_ -= cost;
     shared_.ring_bytes -= cost;
-    ring_.pop_front();
   }
+  if (ring_head_ <= ring_.size() / 2) return;
+  ring_.erase(ring_.begin(), ring_.begin() + static_cast<std::ptrdiff_t>(ring_head_));
+  ring_.shrink_to_fit();
+  ring_head_ = 0;
 }
 
 }  // namespace coppice::proxy

@@ -43,6 +43,7 @@ struct MuxShared final : private replica::WatcherSet::Owner {
   bool more_follows = false;      // WatchSource::MoreFollows
   std::size_t ring_bytes = 0;     // of all subscriptions
   replica::WatcherSet watchers{*this, options.on_compacted};
+  mvcc::WatchMemory::Charge charge{options.watch_memory};  // of subscriptions and watchers
   SinkMarks marks;
   std::deque<Subscription*> touched;  // see Subscription::Touch
   Timers timers;
@@ -61,8 +62,7 @@ struct MuxShared final : private replica::WatcherSet::Owner {
 // given all of [its start, complete()], and one that is behind all of [its start, next).
 class Subscription final : public replica::RangeEntry {
  public:
-  Subscription(mvcc::KeyRange range, bool prev_kv, MuxShared& shared)
-      : RangeEntry(std::move(range)), prev_kv_(prev_kv), shared_(shared) {}
+  Subscription(mvcc::KeyRange the_range, bool prev_kv, MuxShared& shared);
   ~Subscription();
   Subscription(const Subscription&) = delete;
   Subscription& operator=(const Subscription&) = delete;
@@ -128,7 +128,8 @@ class Subscription final : public replica::RangeEntry {
 
  private:
   friend MuxShared;  // keeps the lists
-  using Ring = std::deque<mvcc::EncodedEventsPtr>;
+  // Not a deque, which would take 600 bytes for each of many ranges with few events.
+  using Ring = std::vector<mvcc::EncodedEventsPtr>;
 
   Ring::const_iterator FindInRing(Revision next) const;
   bool MissesChange(const MuxWatcher& watcher) const;
@@ -141,6 +142,7 @@ class Subscription final : public replica::RangeEntry {
   Mark mark_;
   std::optional<std::string> refusal_;  // why no backend creates its feed
   Ring ring_;
+  std::size_t ring_head_ = 0;  // the events before it were dropped
   Revision ring_first_ = 0;
   std::size_t ring_bytes_ = 0;
   std::vector<MuxWatcher*> prepared_;

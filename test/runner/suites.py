@@ -22,7 +22,7 @@ HEAVY = [["chaos.py"], ["ctl.py"], ["ctl_auth.py"], ["watch_scale.py", "stalled"
          ["undo.py", "long"], ["undo_space.py", "long"], ["put_storms.py", "long"], ["histories.py", "long"],
          ["cluster_choice.py", "long"], ["kept_stores.py", "long"], ["peer_urls.py", "long"],
          ["snapshot_transfer.py", "long"], ["slow_voters.py", "long"], ["slow_nodes.py", "long"],
-         ["archive_health.py", "long"], ["extract_replace.py", "long"]]
+         ["archive_health.py", "long"], ["extract_replace.py", "long"], ["watch_memory.py", "long"]]
 # CI leaves these to the step `consumers`: they need PostgreSQL, or download and compile client libraries.
 CONSUMERS = [["clients.py", "python", "etcdctl", "go", "old_go", "java", "rust"],
              ["client_packages.py", "install"], ["fleet_clients.py"], ["lock_turns.py"], ["patroni.py"]]

@@ -109,6 +109,7 @@ void DrawStores(Plan& plan) {
   plan.loses_delete_tables = deletes.Chance(0.3);
   plan.rocksdb = Rng(plan.seed, kRocksDb).Chance(0.02);
   plan.tuning.watch_response_bytes = rng.Chance(0.5) ? 400 : 2U << 20;
+  if (plan.seed % 2 == 0) plan.tuning.watch_proof_work = 1;
   plan.watch_progress_interval = rng.Chance(0.5) ? 2 * kSecond : 600 * kSecond;
 }
 

@@ -77,6 +77,8 @@ std::string Queued(const std::vector<Machine*>& running) {
     const std::size_t bytes =
         tier != nullptr ? ClientBytes(*tier) : machine->proxy()->runtime().memory().used();
     if (bytes != 0) return fmt::format("{} holds {} bytes for clients", machine->name(), bytes);
+    process::Runtime& runtime = tier != nullptr ? tier->runtime() : machine->proxy()->runtime();
+    if (runtime.watch_bytes().used() != 0) return machine->name() + " holds memory for watches";
   }
   return {};
 }

@@ -21,8 +21,12 @@ constexpr Micros kTickInterval = 100 * kMillisecond;
 constexpr std::size_t kClosedAtOnce = 2000;     // watchers: about 1 ms
 constexpr std::size_t kAdmittedAtOnce = 1000;   // of one stream; the rest wait for the admitter
 constexpr std::size_t kRecheckedAtOnce = 4000;  // streams and watchers, in one tick
-// What a stream's watches hold is counted in steps, and so much is always let in.
+// What a stream's requests hold is counted in steps, and so much is always let in.
 constexpr std::size_t kHeldStep = 64U << 10;
+// A stream may have a watcher for so many bytes of the budget, so one leak leaves memory to others.
+constexpr std::size_t kBudgetPerWatcher = 2048;
+// What a stream takes besides its own object and its call's charge: mostly its queues.
+constexpr std::size_t kStreamQueuesBytes = 1024;
 constexpr Micros kMotionlessMax = 30 * kSecond;  // then its age protects no stalled stream
 constexpr Micros kRulesAgeMax = kSecond;
 // Admissions share a read only if their bounds are equal.
@@ -59,7 +63,8 @@ class WatchEdge::Stream final : public WatchOut,
                   .shared_bytes_min = edge.options_.events.limits().shared,
                   .watchers_sum = &edge.watchers_,
                   .key_namespace = listener.key_namespace,
-                  .stripped = &edge.stripped_},
+                  .stripped = &edge.stripped_,
+                  .memory = edge.options_.watch_memory},
                  edge.source_, edge.header_, *this, edge.loop_.now()) {
     if (edge.options_.memory != nullptr) held_ = Held(*edge.options_.memory);
   }
@@ -155,10 +160,12 @@ class WatchEdge::Stream final : public WatchOut,
   }
   Status Refuse(mvcc::Error error) override { return identity_.Refuse(error, "Watch"); }
 
-  // Before the client asks for more: its watches may take an eighth of the memory that is left.
+  // Before the client asks for more: its requests may take an eighth of the memory that is left.
   void FindRoom() {
-    if (edge_.options_.memory == nullptr) return;
-    session_.SetRoom(held_.bytes() + std::max(kHeldStep, edge_.options_.memory->left() / 8));
+    const Budget* const budget = edge_.options_.memory;
+    if (budget == nullptr) return;
+    session_.SetRoom(held_.bytes() + std::max(kHeldStep, budget->left() / 8),
+                     budget->limit() / kBudgetPerWatcher);
   }
   void CountHeld() {
     const std::size_t held = session_.held_bytes() / kHeldStep * kHeldStep;
@@ -218,6 +225,8 @@ class WatchEdge::Stream final : public WatchOut,
   Time moved_at_ = 0;
   WatchSession session_;
   Held held_;
+  mvcc::WatchMemory::Charge charge_{edge_.options_.watch_memory,
+                                    sizeof(Stream) + kStreamQueuesBytes};
 };
 
 bool WatchEdge::ByNumber::operator()(const std::shared_ptr<Stream>& a,
@@ -257,6 +266,12 @@ void WatchEdge::OnStart(rpc::Call& call) {
   const Status status = diverged_ ? ToStatus(mvcc::Error::kDiverged) : Resolve(call, consistency);
   if (!status.ok()) {
     call.Finish(status);
+    return;
+  }
+  if (options_.watch_memory != nullptr &&
+      !options_.watch_memory->Admits(0, mvcc::WatchMemory::Claim::kFew)) {
+    // Clients then try another endpoint, or this one later.
+    call.Finish(MakeStatus(StatusCode::kUnavailable, mvcc::kNoWatchMemory));
     return;
   }
   auto stream = std::make_shared<Stream>(*this, call, ++next_stream_, std::move(consistency));

@@ -67,6 +67,7 @@ struct WatchEdgeOptions {
   std::shared_ptr<load::RateLimits> rate_limits{};  // or null
   Meter* meter = nullptr;                           // outlives the edge; or null
   mvcc::EventMemory events{};
+  const mvcc::WatchMemory* watch_memory = nullptr;  // outlives the edge; null: no limit
 };
 
 // etcdserverpb.Watch/Watch on one loop: joins each call to a WatchSession. Outlives the server;

@@ -98,7 +98,7 @@ TEST_F(WatchEdgeTest, EtcdsOwnMessagesGoInAndComeOut) {
   EXPECT_EQ(edge_.streams(), 0U);
 }
 
-TEST_F(WatchEdgeTest, WhatWatchesHoldIsCountedAndHasABound) {
+TEST_F(WatchEdgeTest, AStreamsWatchesHaveABoundAndLeaveTheBudgetToRequests) {
   Budget memory(1U << 20);
   WatchEdge edge(loop_, source_, admitter_,
                  {.cluster_id = 7, .member_id = 8, .listener_defaults = {}, .memory = &memory});
@@ -109,10 +109,19 @@ TEST_F(WatchEdgeTest, WhatWatchesHoldIsCountedAndHasABound) {
     created += Response(i).canceled() ? 0 : 1;
   EXPECT_GT(created, 200);
   EXPECT_LT(created, 4000);
-  EXPECT_GE(memory.used(), 64U << 10);
-  EXPECT_LE(memory.used(), memory.limit());
-  edge.OnDone(call_);
   EXPECT_EQ(memory.used(), 0U);
+  edge.OnDone(call_);
+}
+
+TEST_F(WatchEdgeTest, AStreamForWhichNoMemoryIsLeftEndsAsUnavailable) {
+  Budget held(SIZE_MAX);
+  const Budget clients(SIZE_MAX);
+  const mvcc::WatchMemory memory(held, clients, PlanMemory({.limit = 1U << 30}));
+  const mvcc::WatchMemory::Charge others(&memory, memory.limit());
+  WatchEdge edge(loop_, source_, admitter_, {.watch_memory = &memory});
+  edge.OnStart(call_);
+  EXPECT_EQ(call_.status_, MakeStatus(StatusCode::kUnavailable, mvcc::kNoWatchMemory));
+  EXPECT_EQ(edge.streams(), 0U);
 }
 
 TEST_F(WatchEdgeTest, AdmissionRaisesTheRevisionItOpensAt) {

@@ -13,12 +13,9 @@ namespace {
 // etcd's strings, which clients compare.
 constexpr std::string_view kCompacted = "etcdserver: mvcc: required revision has been compacted";
 constexpr std::string_view kEmptyRange = "mvcc: watcher range is empty";
-constexpr std::string_view kTooMany =
-    "etcdserver: too many watches on one stream: use another, or fewer over ranges";
+constexpr std::string_view kTooMany = "etcdserver: too many watches on one stream: use another";
 constexpr std::string_view kOpenTimedOut = "etcdserver: request timed out";
 constexpr std::string_view kDuplicateId = "mvcc: duplicate watch ID provided on the WatchStream";
-
-constexpr std::size_t kShortRange = 128;  // counted as part of kWatcherBytes
 
 // Nothing is wrong with such a request, only with the moment: the stream ends, so that clients try
 // again by themselves. Others are refused one by one.
@@ -98,9 +95,14 @@ void WatchSession::Enqueue(WatchRequest request, std::size_t bytes) {
 
 std::string_view WatchSession::LimitRefusal(const WatchCreate& create) const {
   if (create.watch_id != 0 && watchers_.contains(create.watch_id)) return kDuplicateId;
-  const bool full = watchers_.size() >= options_.watchers_max ||
-                    held_bytes_ > held_max_ / 2;  // the rest is for requests
-  return full ? kTooMany : std::string_view();
+  return watchers_.size() >= watchers_max_ ? kTooMany : std::string_view();
+}
+
+bool WatchSession::HasMemory(const WatchCreate& create) const {
+  using Claim = mvcc::WatchMemory::Claim;
+  const bool few = watchers_.size() + admitting_ < mvcc::WatchMemory::kFewWatchers;
+  return options_.memory == nullptr ||
+         options_.memory->Admits(mvcc::KeyBytesOf(create.range), few ? Claim::kFew : Claim::kMany);
 }
 
 std::int64_t WatchSession::NextId(const WatchCreate& create) {
@@ -109,8 +111,10 @@ std::int64_t WatchSession::NextId(const WatchCreate& create) {
   return next_id_;
 }
 
-// For those next in line. The others wait, so that not all are answered in one turn.
-void WatchSession::AskAdmissions() {
+// For those next in line. The others wait, so that not all are answered in one turn. A watcher
+// takes its memory when it is prepared, so that is checked here. Returns true if it refused any.
+bool WatchSession::AskAdmissions() {
+  bool refused = false;
   while (asked_ < tickets_ && admitting_ < options_.admissions_max) {
     ++asked_;
     if (pending_.empty() || asked_ < pending_.front().ticket) continue;
@@ -118,6 +122,11 @@ void WatchSession::AskAdmissions() {
     const bool asks = pending.request.kind == WatchRequest::Kind::kCreate;
     if (!asks || !pending.refused.empty()) continue;
     const WatchCreate& create = pending.request.create;
+    if (!HasMemory(create)) {
+      pending.refused = mvcc::kNoWatchMemory;
+      refused = true;
+      continue;
+    }
     pending.prepared = source_.Prepare({.range = create.range,
                                         .filters = create.filters,
                                         .prev_kv = create.prev_kv,
@@ -128,6 +137,7 @@ void WatchSession::AskAdmissions() {
     pending.asked = true;
     ++admitting_;
   }
+  return refused;
 }
 
 void WatchSession::OnAdmitted(Time now, std::uint64_t ticket, const Status& status,
@@ -151,13 +161,14 @@ void WatchSession::OnAdmitted(Time now, std::uint64_t ticket, const Status& stat
 }
 
 void WatchSession::Pump() {
-  while (writable && !pending_.empty() && Answer(pending_.front())) {
-    held_bytes_ -= pending_.front().bytes;
-    admitting_ -= pending_.front().asked ? 1 : 0;
-    pending_.pop_front();
-    open_by_ = kNever;
-  }
-  AskAdmissions();
+  do {
+    while (writable && !pending_.empty() && Answer(pending_.front())) {
+      held_bytes_ -= pending_.front().bytes;
+      admitting_ -= pending_.front().asked ? 1 : 0;
+      pending_.pop_front();
+      open_by_ = kNever;
+    }
+  } while (AskAdmissions());
 }
 
 bool WatchSession::Answer(Pending& pending) {
@@ -219,9 +230,6 @@ void WatchSession::OnOpened(mvcc::Watcher& watcher, Revision at) {
     watcher.flags |= kFuture;
     future_.emplace(start, watcher.id);
   }
-  held_bytes_ += kWatcherBytes;
-  const std::size_t range = create.range.begin.size() + create.range.end.size();
-  if (range > kShortRange) held_bytes_ += long_ranges_[watcher.id] = range;
   writer_.Send(start == 0 ? at : std::max(at, NewestKnown()),
                {.watch_id = watcher.id, .created = true});
 }
@@ -268,11 +276,6 @@ void WatchSession::Forget(mvcc::Watcher& watcher) {
   writer_.Forget(watcher);
   if ((watcher.flags & kNotify) != 0) --notified_;
   if ((watcher.flags & kFuture) != 0) Started(watcher);
-  held_bytes_ -= kWatcherBytes;
-  const auto range = long_ranges_.find(watcher.id);
-  if (range == long_ranges_.end()) return;
-  held_bytes_ -= range->second;
-  long_ranges_.erase(range);
 }
 
 // For headers that promise nothing about events.

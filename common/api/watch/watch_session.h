@@ -8,12 +8,12 @@
 #include <utility>
 #include <vector>
 
-#include "absl/container/btree_map.h"
 #include "absl/container/btree_set.h"
 #include "common/api/watch/watch_guard.h"
 #include "common/api/watch/watch_request.h"
 #include "common/api/watch/watch_writer.h"
 #include "common/base/rng.h"
+#include "common/mvcc_types/watch_memory.h"
 
 namespace coppice::api {
 
@@ -23,7 +23,7 @@ struct WatchSessionOptions {
   std::size_t watchers_max = 200'000;                          // then creates are refused
   std::size_t requests_max = 100'000;                          // that wait for an answer
   std::size_t admissions_max = 1000;                           // asked for, not opened
-  std::size_t held_bytes_max = 256U << 20;   // of requests that wait and watchers, as estimated
+  std::size_t held_bytes_max = 256U << 20;   // of requests that wait, as estimated
   std::size_t notified_max = 2000;           // watchers looked at in one Poll, for progress_notify
   Micros progress_interval = 600 * kSecond;  // of progress_notify; up to a tenth is added
   Micros open_timeout = 7 * kSecond;         // for the source to open an admitted watch
@@ -34,6 +34,8 @@ struct WatchSessionOptions {
   std::size_t* watchers_sum = nullptr;       // includes this session's watchers; outlives it
   std::string_view key_namespace{};          // outlives the session
   StrippedEvents* stripped = nullptr;        // required with a namespace; outlives the session
+  // Admits watchers, and outlives the session. Null: there is no limit.
+  const mvcc::WatchMemory* memory = nullptr;
 };
 
 // One Watch stream of a client: requests in, response bytes out, as etcd's
@@ -90,8 +92,11 @@ class WatchSession final : public mvcc::WatchSink {
   void Pause(Time now);  // also from within WatchOut::Count
   void Unpause() { paused_ = false; }
   bool paused() const { return paused_; }
-  // What held_bytes may come to, if that is less than the options say.
-  void SetRoom(std::size_t bytes) { held_max_ = std::min(bytes, options_.held_bytes_max); }
+  // What held_bytes and watchers may come to, if that is less than the options say.
+  void SetRoom(std::size_t bytes, std::size_t watchers) {
+    held_max_ = std::min(bytes, options_.held_bytes_max);
+    watchers_max_ = std::min(watchers, options_.watchers_max);
+  }
 
   // --- Effects.
   std::vector<Admission> TakeAdmissions() { return std::exchange(admissions_, {}); }
@@ -106,7 +111,7 @@ class WatchSession final : public mvcc::WatchSink {
   }
 
   std::size_t watchers() const { return watchers_.size(); }
-  // By requests that wait and watchers, as estimated.
+  // By requests that wait, as estimated. The source charges for the watchers.
   std::size_t held_bytes() const { return held_bytes_; }
   // The stream is over: closes up to `max` of its watchers, which get nothing more. False: there
   // are more. The destructor closes those that are left.
@@ -127,7 +132,6 @@ class WatchSession final : public mvcc::WatchSink {
   static constexpr std::uint8_t kNotify = 2;
   static constexpr std::uint8_t kQuiet = 4;   // no events since the last round of notifications
   static constexpr std::uint8_t kFuture = 8;  // its start has not come: floor is start - 1
-  static constexpr std::size_t kWatcherBytes = 256;  // that one takes, with what others keep of it
 
   // A create that is not answered, or a cancel that came behind one.
   struct Pending {
@@ -143,7 +147,8 @@ class WatchSession final : public mvcc::WatchSink {
   void Enqueue(WatchRequest request, std::size_t bytes);
   std::string_view LimitRefusal(const WatchCreate& create) const;
   std::int64_t NextId(const WatchCreate& create);
-  void AskAdmissions();
+  bool HasMemory(const WatchCreate& create) const;
+  bool AskAdmissions();
   void Pump();
   bool Answer(Pending& pending);  // false: not yet
   bool Open(Pending& pending);
@@ -181,7 +186,7 @@ class WatchSession final : public mvcc::WatchSink {
   std::int64_t next_id_ = 0;
   std::size_t held_max_ = options_.held_bytes_max;
   std::size_t held_bytes_ = 0;
-  absl::btree_map<std::int64_t, std::size_t> long_ranges_;     // their bytes, by id
+  std::size_t watchers_max_ = options_.watchers_max;
   absl::btree_set<std::pair<Revision, std::int64_t>> future_;  // starts and ids of those not begun
   std::size_t notified_ = 0;                                   // watchers with progress_notify
   bool progress_asked_ = false;

@@ -84,10 +84,22 @@ TEST_F(WatchSessionMany, BeyondItsBoundsAStreamGetsNoMoreWatchers) {
   Send(CancelMessage(0));
   Create({});
   EXPECT_FALSE(out_.Take().back().canceled);
-  Start({.held_bytes_max = 20'000});
-  Create({.key = std::string(8000, 'k')});
-  Create({.key = std::string(1000, 'k')});
-  EXPECT_TRUE(out_.Take().back().canceled);
+}
+
+TEST_F(WatchSessionMany, WhileMemoryIsShortOnlyAStreamWithFewWatchersGetsMore) {
+  Budget held(SIZE_MAX);
+  const Budget clients(SIZE_MAX);
+  const mvcc::WatchMemory memory(held, clients, PlanMemory({.limit = 1U << 30}));
+  const mvcc::WatchMemory::Charge others(&memory, memory.limit() - 1000);
+  Start({.memory = &memory});
+  for (std::size_t i = 0; i < mvcc::WatchMemory::kFewWatchers; ++i) Create({});
+  EXPECT_FALSE(out_.Take().back().canceled);
+  Create({});
+  EXPECT_EQ(out_.Take().back().reason, mvcc::kNoWatchMemory);
+  Send(CancelMessage(0));
+  Create({});
+  EXPECT_FALSE(out_.Take().back().canceled);
+  Start({});  // the session must not outlive `memory`
 }
 
 }  // namespace

@@ -94,8 +94,9 @@ int LoadBudget::LeafKeysMin() const {
 ValueAmount LoadBudget::ValueLimit() const {
   const std::uint64_t fragmented =
       options_.fragmented_bytes == nullptr ? 0 : options_.fragmented_bytes();
+  const std::uint64_t watches = options_.watch_bytes == nullptr ? 0 : options_.watch_bytes->used();
   return {options_.values.bytes,
-          RoomForValues(options_.memory, Expected(kBuiltLeafKeysMin), fragmented)};
+          RoomForValues(options_.memory, Expected(kBuiltLeafKeysMin), fragmented, watches)};
 }
 
 ValueAmount LoadBudget::ValuesBeyond(const ValueAmount& limit) const {

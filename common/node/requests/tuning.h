@@ -24,6 +24,7 @@ struct Tuning {
   std::size_t delete_table_bytes = 4U << 20;    // mvcc::DeleteTable
   std::size_t value_min = 128;                  // smaller values always stay in memory
   std::size_t watch_response_bytes = 2U << 20;  // beyond this `fragment` splits
+  std::size_t watch_proof_work = 2048;          // of replica::QuietProofs in a turn
   Micros reads_per_turn = 1 * kMillisecond;     // of an io loop; the rest wait for the next turn
   std::int64_t read_steps = 4000;  // of a read on its loop (mvcc::Effort); longer ones leave it
   std::size_t read_part_bytes = 64U << 10;        // larger answers leave in parts

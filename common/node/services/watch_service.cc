@@ -28,6 +28,7 @@ api::WatchEdgeOptions EdgeOptions(const WatchService::Options& options, StateAcc
   out.progress_interval = options.progress_interval;
   out.memory = options.memory;
   out.events = options.events;
+  out.watch_memory = options.watch_memory;
   out.response_bytes_max = options.tuning.watch_response_bytes;
   out.authenticator = &state.authenticator();
   out.marks = &state.marks();
@@ -82,7 +83,9 @@ WatchService::WatchService(io::Loop& loop, Options options, mvcc::Store& store, 
       state_(state),
       feed_(core.event_feed()),
       hub_({.step_bytes = kHubStepBytes,
+            .proof_work = options.tuning.watch_proof_work,
             .memory = options.events,
+            .watch_memory = options.watch_memory,
             .on_range = std::bind_front(&WatchService::OnRange, this),
             .last_change = std::bind_front(&mvcc::Store::LastChange, &store),
             .on_compacted = options.on_compacted},
@@ -189,6 +192,7 @@ void WatchService::OnTurn(Time now) {
                 "change fewer keys at once",
                 oversized_, FormatMiB(hub_.memory().limits().revision));
   }
+  if (hub_.proving()) loop_.Post([this] { turns_.Now(); });
   const bool wants = hub_.watchers() > 0;
   if (wants != wants_events_) core_.WantEvents(index_, wants_events_ = wants);
   if (feed_ != nullptr && AwaitsRevision() && !feed_->AwaitNext(index_)) {

@@ -33,7 +33,7 @@ class WatchService final : public links::WatchServer,
     std::uint64_t member_id = 0;
     std::vector<ListenerDefault> listener_defaults;
     Tuning tuning;
-    Budget* memory = nullptr;       // for what clients' watches hold; null: not counted
+    Budget* memory = nullptr;       // for watch requests that wait; null: not counted
     process::Host* host = nullptr;  // null: of a test whose watchers read no history below the ring
     Micros progress_interval = 600 * kSecond;  // of progress_notify
     links::RulesSender* rules = nullptr;       // null: of a test without proxies
@@ -41,6 +41,7 @@ class WatchService final : public links::WatchServer,
     api::Meter* meter = nullptr;
     mvcc::EventMemory events{};
     replica::OnCompacted on_compacted{};
+    const mvcc::WatchMemory* watch_memory = nullptr;
   };
 
   WatchService(io::Loop& loop, Options options, mvcc::Store& store, CorePort& core,

@@ -9,7 +9,8 @@
 namespace coppice::replica {
 namespace {
 
-constexpr std::size_t kNamedPerPause = 1000;  // lagging streams
+constexpr std::size_t kNamedPerPause = 1000;   // lagging streams
+constexpr std::size_t kStreamEntryBytes = 56;  // in streams_
 
 }  // namespace
 
@@ -52,6 +53,8 @@ struct WatchConnection::Stream final : mvcc::WatchSink {
   // What is being sent, and its first event that is not; null: all is.
   mvcc::EncodedEventsPtr rest{};
   std::size_t next = 0;
+  mvcc::WatchMemory::Charge charge{connection.hub_.watch_memory(),
+                                   sizeof(Stream) + kStreamEntryBytes};
 };
 
 WatchConnection::WatchConnection(const WatchConnectionOptions& options, WatchHub& hub,
@@ -102,6 +105,15 @@ bool WatchConnection::Create(const io::Frame& frame) {
   if (streams_.size() >= options_.streams_max) {
     Send(io::FrameType::kWatchCanceled, frame.stream,
          EncodeWatchCanceled({0, "etcdserver: too many requests"}));
+    return true;
+  }
+  using Claim = mvcc::WatchMemory::Claim;
+  Claim claim = create.start != 0 ? Claim::kResumed : Claim::kMany;
+  if (streams_.size() < mvcc::WatchMemory::kFewWatchers) claim = Claim::kFew;
+  const mvcc::WatchMemory* const memory = hub_.watch_memory();
+  if (memory != nullptr && !memory->Admits(mvcc::KeyBytesOf(create.range), claim)) {
+    Send(io::FrameType::kWatchCanceled, frame.stream,
+         EncodeWatchCanceled({0, mvcc::kNoWatchMemory}));
     return true;
   }
   auto& stream = streams_[Key(frame.stream)];

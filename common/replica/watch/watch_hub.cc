@@ -13,6 +13,9 @@ namespace {
 
 using State = HubWatcher::State;
 
+// With its places in a list and in its stream's map.
+constexpr std::size_t kHubWatcherBytes = sizeof(HubWatcher) + 32;
+
 HubWatcher& Of(mvcc::Watcher& watcher) {
   return static_cast<HubWatcher&>(watcher);
 }
@@ -36,6 +39,7 @@ WatchHub::~WatchHub() {
     for (HubWatcher* watcher : group.live) delete watcher;
     for (HubWatcher* watcher : group.behind) delete watcher;
   });
+  for (HubWatcher* watcher : unproven_) delete watcher;
   for (HubWatcher* watcher : prepared_) delete watcher;
   for (HubWatcher* watcher : refused_) delete watcher;
 }
@@ -66,6 +70,9 @@ void WatchHub::Skip(Revision last) {
 
 bool WatchHub::Continue() {
   step_left_ = options_.step_bytes;
+  proofs_.BeginStep();
+  // By turns, so that newcomers do not overtake a watcher for good.
+  while (proving() && SkipCompacted(*unproven_[proof_turn_ %= unproven_.size()])) ++proof_turn_;
   if (Match(fresh_) && answered_) MatchHistory();
   return !fresh_.batches.empty() || (answered_ && !paused());
 }
@@ -243,18 +250,37 @@ void WatchHub::OnHistory(const History& history) {
   MatchHistory();
 }
 
-void WatchHub::SkipCompacted(HubWatcher& watcher) {
-  const Revision last = options_.last_change
-                            ? options_.last_change(RangeOf(watcher), watcher.next, compact_)
-                            : compact_;
-  if (last >= watcher.next) {
-    watcher.next = last;
-    return watchers_.Cancel(watcher, compact_, kWatchCompacted);
+// Returns false if the watcher has to wait for a later step.
+bool WatchHub::SkipCompacted(HubWatcher& watcher) {
+  const std::optional<Revision> last =
+      proofs_.LastChange(RangeOf(watcher), watcher.next, compact_, revision_);
+  if (!last.has_value()) {
+    SetUnproven(watcher, true);
+    return false;
   }
+  if (*last >= watcher.next) {
+    watcher.next = *last;
+    watchers_.Cancel(watcher, compact_, kWatchCompacted);
+    return true;
+  }
+  SetUnproven(watcher, false);
   watchers_.CountResumed();
-  if (compact_ > revision_) return watchers_.GoLive(watcher, compact_);
+  if (compact_ > revision_) {
+    watchers_.GoLive(watcher, compact_);
+    return true;
+  }
   if (watcher.state == State::kBehind) planner_.StopScanning(watcher);
   watcher.next = compact_;
+  return true;
+}
+
+void WatchHub::SetUnproven(HubWatcher& watcher, bool unproven) {
+  if (watcher.unproven == unproven) return;
+  // It is live if the hub lags behind both its start and the compaction.
+  if (watcher.state == State::kLive) watchers_.FallBehind(watcher, watcher.next);
+  Unlink(watcher);
+  watcher.unproven = unproven;
+  Link(watcher);
 }
 
 // What is damaged stays so, and whoever waits for it has to be told. It may be the value before a
@@ -301,6 +327,7 @@ mvcc::Watcher* WatchHub::Prepare(const mvcc::WatchSpec& spec, mvcc::WatchSink& s
   watcher->group = index_.FindOrAdd(spec.range, spec.filters, spec.prev_kv);
   ++watcher->group->users;
   ++watcher_count_;
+  charge_.Add(kHubWatcherBytes);
   AddToList(prepared_, *watcher);
   return watcher;
 }
@@ -343,6 +370,8 @@ void WatchHub::Link(Cursor& cursor) {
   if (watcher.state == State::kLive) {
     watcher.scans_left = HistoryPlanner::kScansNearHead;  // should it fall behind
     AddToList(watcher.group->live, watcher);
+  } else if (watcher.state == State::kBehind && watcher.unproven) {
+    AddToList(unproven_, watcher);
   } else if (watcher.state == State::kBehind) {
     may_scan_ = true;
     planner_.Add(watcher);
@@ -355,6 +384,8 @@ void WatchHub::Unlink(Cursor& cursor) {
     RemoveFromList(watcher.refused ? refused_ : prepared_, watcher);
   } else if (watcher.state == State::kLive) {
     RemoveFromList(watcher.group->live, watcher);
+  } else if (watcher.state == State::kBehind && watcher.unproven) {
+    RemoveFromList(unproven_, watcher);
   } else if (watcher.state == State::kBehind) {
     planner_.Remove(watcher);
   }
@@ -364,6 +395,7 @@ void WatchHub::Delete(Cursor& cursor) {
   WatchGroup* const group = Of(cursor).group;
   delete &Of(cursor);
   --watcher_count_;
+  charge_.Remove(kHubWatcherBytes);
   --group->users;
   if (group->idle()) index_.Remove(group);
 }

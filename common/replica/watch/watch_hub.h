@@ -2,7 +2,6 @@
 
 #include <cstdint>
 #include <deque>
-#include <functional>
 #include <optional>
 #include <vector>
 
@@ -11,6 +10,7 @@
 #include "common/mvcc/store.h"
 #include "common/mvcc_types/watch_source.h"
 #include "common/replica/watch/history_planner.h"
+#include "common/replica/watch/quiet_proofs.h"
 #include "common/replica/watch/watch_index.h"
 #include "common/replica/watch/watcher_set.h"
 
@@ -23,10 +23,12 @@ struct WatchHubOptions {
   Micros stall_max = 60 * kSecond;     // blocked for so long and off the ring: canceled
   // Of events encoded between two calls of Continue. Whoever sets it calls that in every turn.
   std::size_t step_bytes = SIZE_MAX;
+  std::size_t proof_work = SIZE_MAX;  // likewise, of QuietProofs
   mvcc::EventMemory memory{};
+  const mvcc::WatchMemory* watch_memory = nullptr;  // outlives the hub; or null
   WatchIndex::OnRange on_range{};
-  // mvcc::Store::LastChange. Without it, a watcher that needs a compacted revision is canceled.
-  std::function<Revision(const mvcc::KeyRange&, Revision from, Revision through)> last_change{};
+  // Without it, a watcher that needs a compacted revision is canceled.
+  QuietProofs::Prove last_change{};
   OnCompacted on_compacted{};
 };
 
@@ -39,7 +41,8 @@ struct WatchHubOptions {
 // skipped revisions. HistoryPlanner decides what is read for it.
 //
 // A watcher that needs a compacted revision skips to the compaction if its range has not changed
-// (ADR 0071). Otherwise it is canceled, with `next` at a revision that may have changed it.
+// (ADR 0071). Otherwise it is canceled, with `next` at a revision that may have changed it. If the
+// step has no work left for that proof, the watcher stays behind, and no history is read for it.
 //
 // A revision may have hundreds of thousands of events: they are matched and encoded a step at a
 // time, and delivered at once. Until then revision() is the one before, and later ones wait.
@@ -66,6 +69,8 @@ class WatchHub final : public mvcc::WatchSource, private WatcherSet::Owner {
   bool Continue();
   // It waits for memory or for another loop: call Continue and PollHistory again soon.
   bool paused() const { return ticket_.waits(); }
+  // Watchers wait for proofs: call Continue in the next turn, whatever it has returned.
+  bool proving() const { return !unproven_.empty(); }
   // Whether the next revision matters even if it touches no watched range.
   bool AwaitsRevision() const { return !refused_.empty() || progress_asked_at_ == revision_; }
   // About once a second: cancels who has been blocked for too long. `ring_first` is the oldest
@@ -93,9 +98,10 @@ class WatchHub final : public mvcc::WatchSource, private WatcherSet::Owner {
   Revision revision() const override { return revision_; }
 
   const mvcc::EventMemory& memory() const { return options_.memory; }
+  const mvcc::WatchMemory* watch_memory() const { return options_.watch_memory; }
   Revision compact_revision() const { return compact_; }
   std::size_t watchers() const { return watcher_count_; }
-  std::size_t behind() const { return planner_.size() + watchers_.waiting(); }
+  std::size_t behind() const { return planner_.size() + unproven_.size() + watchers_.waiting(); }
   // Watchers that have become live again so far.
   std::uint64_t caught_up() const { return caught_up_; }
   // The revision for which watchers were last canceled with kWatchTooLarge.
@@ -117,7 +123,8 @@ class WatchHub final : public mvcc::WatchSource, private WatcherSet::Owner {
   };
 
   bool Match(Matching& matching, bool more = false);
-  void SkipCompacted(HubWatcher& watcher);
+  bool SkipCompacted(HubWatcher& watcher);
+  void SetUnproven(HubWatcher& watcher, bool unproven);
   void ScanFailed(mvcc::Error error);
   void MatchHistory();
   void DeliverTouched(Matching& matching);
@@ -136,10 +143,14 @@ class WatchHub final : public mvcc::WatchSource, private WatcherSet::Owner {
   Revision revision_;
   Revision compact_;
   Revision progress_asked_at_ = -1;  // a sink that still waits asks again at each revision
-  WatchIndex index_{options_.on_range};
+  WatchIndex index_{options_.on_range, options_.watch_memory};
+  mvcc::WatchMemory::Charge charge_{options_.watch_memory};  // of the watchers
   WatcherSet watchers_{*this, options_.on_compacted};
   // Holds those behind whose sinks take events, or did when last looked at.
   HistoryPlanner planner_{index_, watchers_, options_.rows_max, options_.cohort_revisions};
+  QuietProofs proofs_{options_.last_change, options_.proof_work};
+  std::vector<HubWatcher*> unproven_;  // behind, and not in the planner
+  std::size_t proof_turn_ = 0;         // in unproven_
   std::vector<HubWatcher*> prepared_;
   std::vector<HubWatcher*> refused_;  // prepared too: to be told when it is worth another try
   Matching fresh_{.encoded = SharedEvents(memory().limits().revision)};  // above revision_

@@ -3,6 +3,14 @@
 #include "common/base/check.h"
 
 namespace coppice::replica {
+namespace {
+
+std::size_t BytesOfRange(const mvcc::KeyRange& range) {
+  constexpr std::size_t kSetNodeBytes = 48;
+  return sizeof(WatchedRange) + (range.SingleKey() ? kSetNodeBytes : 0) + mvcc::KeyBytesOf(range);
+}
+
+}  // namespace
 
 WatchIndex::~WatchIndex() {
   std::vector<WatchedRange*> all;
@@ -24,6 +32,7 @@ WatchGroup* WatchIndex::FindOrAdd(const mvcc::KeyRange& range, mvcc::WatchFilter
   if (entry == nullptr) {
     entry = new WatchedRange(range);
     ranges_.Insert(*entry);
+    charge_.Add(BytesOfRange(range));
     if (on_range_) on_range_(range, true);
   }
   for (WatchGroup* group = entry->groups; group != nullptr; group = group->next) {
@@ -32,6 +41,7 @@ WatchGroup* WatchIndex::FindOrAdd(const mvcc::KeyRange& range, mvcc::WatchFilter
   auto* group =
       new WatchGroup{.entry = entry, .next = entry->groups, .filters = filters, .prev_kv = prev_kv};
   entry->groups = group;
+  charge_.Add(sizeof(WatchGroup));
   return group;
 }
 
@@ -42,8 +52,10 @@ void WatchIndex::Remove(WatchGroup* group) {
   while (*link != group) link = &(*link)->next;
   *link = group->next;
   delete group;
+  charge_.Remove(sizeof(WatchGroup));
   if (entry->groups != nullptr) return;
   ranges_.Erase(*entry);
+  charge_.Remove(BytesOfRange(entry->range));
   if (on_range_) on_range_(entry->range, false);
   delete entry;
 }

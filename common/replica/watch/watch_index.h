@@ -10,6 +10,7 @@
 #include <vector>
 
 #include "common/mvcc_types/key_range.h"
+#include "common/mvcc_types/watch_memory.h"
 #include "common/mvcc_types/watch_source.h"
 #include "common/replica/watch/range_index.h"
 #include "common/replica/watch/shared_events.h"
@@ -25,6 +26,7 @@ struct HubWatcher final : Cursor {
   using Cursor::Cursor;
   bool refused = false;             // prepared, and could not open when it was tried
   std::uint8_t scans_left = 0;      // if behind: scans that it joins before its range is looked up
+  bool unproven = false;            // its next revision is compacted, and it waits for a proof
   std::uint32_t scan_position = 0;  // in HistoryPlanner's list of those that scan
   WatchGroup* group = nullptr;
 };
@@ -59,7 +61,8 @@ class WatchIndex {
   // Is called when a range gets its first group or loses its last, but not by the destructor.
   using OnRange = std::function<void(const mvcc::KeyRange& range, bool added)>;
 
-  explicit WatchIndex(OnRange on_range = {}) : on_range_(std::move(on_range)) {}
+  explicit WatchIndex(OnRange on_range = {}, const mvcc::WatchMemory* memory = nullptr)
+      : on_range_(std::move(on_range)), charge_(memory) {}
   WatchIndex(const WatchIndex&) = delete;
   WatchIndex& operator=(const WatchIndex&) = delete;
   ~WatchIndex();
@@ -89,6 +92,7 @@ class WatchIndex {
   }
 
   const OnRange on_range_;
+  mvcc::WatchMemory::Charge charge_;  // of the ranges and groups
   RangeIndex ranges_;
 };
 
