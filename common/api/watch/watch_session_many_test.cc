@@ -86,6 +86,18 @@ TEST_F(WatchSessionMany, BeyondItsBoundsAStreamGetsNoMoreWatchers) {
   EXPECT_FALSE(out_.Take().back().canceled);
 }
 
+TEST_F(WatchSessionMany, AStreamWithoutMemoryForItsFirstWatchEndsAsUnavailable) {
+  Budget held(SIZE_MAX);
+  const Budget clients(SIZE_MAX);
+  const mvcc::WatchMemory memory(held, clients, PlanMemory({.limit = 1U << 30}));
+  const mvcc::WatchMemory::Charge others(&memory, memory.limit());
+  Start({.memory = &memory});
+  Create({});
+  EXPECT_THAT(out_.Take(), IsEmpty());
+  EXPECT_EQ(session_->finish(), MakeStatus(StatusCode::kUnavailable, mvcc::kNoWatchMemory));
+  Start({});  // the session must not outlive `memory`
+}
+
 TEST_F(WatchSessionMany, WhileMemoryIsShortOnlyAStreamWithFewWatchersGetsMore) {
   Budget held(SIZE_MAX);
   const Budget clients(SIZE_MAX);

@@ -137,14 +137,6 @@ TEST_F(WatchSessionTest, AWatchThatItsSourceGivesUpEndsTheStreamBeforeAnyProgres
   EXPECT_EQ(session_->finish(), MakeStatus(StatusCode::kUnavailable, "no backend takes it"));
 }
 
-TEST_F(WatchSessionTest, AStreamWithoutRoomForItsFirstWatchEndsAsUnavailable) {
-  Start({.watchers_max = 0});
-  Create({});
-  EXPECT_THAT(out_.Take(), IsEmpty());
-  ASSERT_TRUE(session_->finish().has_value());
-  EXPECT_EQ(session_->finish()->code(), StatusCode::kUnavailable);
-}
-
 TEST_F(WatchSessionTest, MalformedRequestEndsTheStreamAndAnUnknownOneDoesNot) {
   Start();
   Send("");
