@@ -96,7 +96,7 @@ inline constexpr Planted kPlantedInFeatures[] = {
     {.mutant = Mutant::kSlowVoterUncounted,
      .name = "progress: a slow voter stops acknowledging entries",
      .by = "P1-writes, P1-writes-at-a-slow-node, P1-locks, P1-campaigns",
-     .known = 7,
+     .known = 1,
      .bias = SlowVoterInTheQuorum},
     {.mutant = Mutant::kReleaseReadsLocally,
      .name = "progress: release a lock by a read at its own node",
@@ -135,8 +135,7 @@ inline constexpr Planted kPlantedInFeatures[] = {
      .bias = LostDeleteTables},
     {.mutant = Mutant::kFullFollowerIsDeaf,
      .name = "progress: a slow follower fills its disk, and drops heartbeats",
-     .by = "Election, P1-writes, P1-writes-at-a-slow-node, P1-linearizable-reads, P1-locks, "
-           "P1-campaigns",
+     .by = "P1-logins, P1-writes, P1-writes-at-a-slow-node, P1-releases-beside-updates",
      .known = 1,
      .bias = SlowVoterOnAnAdvisedDisk},
 };

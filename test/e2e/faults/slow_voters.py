@@ -2,6 +2,7 @@
 """A voter that applies slowly counts for the quorum, but does not lead. `long` runs the cases that write much."""
 
 import contextlib
+import json
 import pathlib
 import re
 import subprocess
@@ -180,9 +181,9 @@ def full_follower_answers_heartbeats(cluster):
     space.fill(cluster, "v3", 70)
     overwrite(cluster, 60)
     cluster.kill("v2")
-    eventually(lambda: "its snapshot needs about" in cluster.log_text("v3"), 30)
     for _ in range(20):
         etcdctl(cluster.node("v1").client, "get", "k")
+    eventually(lambda: "its snapshot needs about" in cluster.log_text("v3"), 30)
     space.unfill(cluster, "v3")
     assert_undisturbed(cluster, term, ["v3"])
 
@@ -211,7 +212,7 @@ def modest_disks_keep_the_leader(cluster):
 def followers_reopen_in_turn(cluster):
     """A second index does not fit in their memory."""
     def events():
-        lines = [(line.split()[0], "closes its connections" in line, name) for name in VOTERS[1:]
+        lines = [(json.loads(line)["ts"], "closes its connections" in line, name) for name in VOTERS[1:]
                  for line in cluster.log_text(name).splitlines() if re.search("closes its connections|leader is", line)]
         return [(closes, name) for _, closes, name in sorted(lines)]
 
