@@ -62,11 +62,14 @@ void Lasting::SlowDown() {
 // The stores here are far smaller than the fixed reserves and the log's preallocation. So the disk
 // has those on top, and the store and the backlog fill the rest.
 void Lasting::Turned(Machine& machine) {
-  const std::uint64_t stores = world_.plan().lasting.disk_stores;
-  if (stores == 0 || machine.work_times.apply == 0) return;
+  const LastingPlan& plan = world_.plan().lasting;
+  if (plan.disk_stores == 0 || machine.work_times.apply == 0) return;
+  // The batches that an installation cancels take no time.
+  const bool installs = machine.tier_of_store()->catch_up().fetched() != nullptr;
+  machine.work_times.apply = installs ? 1 : plan.apply_time;
   node::ReplicaCore& core = machine.tier_of_store()->core();
   const std::uint64_t space =
-      node::LagVerdict::kDiskReserveBytes + (stores - 1) * core.store().HistoryBytes();
+      node::LagVerdict::kDiskReserveBytes + (plan.disk_stores - 1) * core.store().HistoryBytes();
   machine.disk().SetFreeBytesMax(space - std::min(space, core.applier().overflow_bytes()));
 }
 

@@ -311,7 +311,9 @@ void DrawLasting(Plan& plan, const PlanChanges& changes) {
   LastingPlan& lasting = plan.lasting;
   if (lasting.slow_voter < 0) return;
   Rng rng(plan.seed, kSlowVoters);
-  if (rng.Chance(0.7)) LimitSlowVoters(plan, rng.Chance(0.6) ? 6 : 2 + rng.Below(2));
+  // A disk below the advised size may hold up every write for a batch.
+  const bool advised = lasting.apply_time > kSecond;
+  if (rng.Chance(0.7)) LimitSlowVoters(plan, rng.Chance(0.3) || advised ? 6 : 2 + rng.Below(2));
   if (rng.Chance(0.3) && plan.voters >= 3) {
     lasting.second_slow_voter = (lasting.slow_voter + 1) % plan.voters;
   }

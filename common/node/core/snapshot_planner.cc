@@ -72,6 +72,8 @@ bool SnapshotPlanner::Step(Time now, const Input& input, const Log& log, CatchUp
   if (takes == Log::Takes::kNever && catch_up.fetched() != nullptr) catch_up.Drop();
   wants_reopen_ = takes != Log::Takes::kNever && catch_up.fetched()->state == nullptr;
   const bool installs = takes == Log::Takes::kNow && (!wants_reopen_ || log.standing().may_reopen);
+  // Commits may soon wait for the next skip, so only a failed one is followed by a pause.
+  if (installs && catch_up.reason() == Reason::kSlow) ask_at_ = now;
   applier_.Hold(installs);
   return installs && !applier_.lent();
 }
