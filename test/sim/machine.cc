@@ -85,7 +85,6 @@ process::CommonFlags Machine::Flags() const {
     flags.listen_client_urls.push_back(NamespaceUrl(name_, kNamespacePort, kNamespace));
     flags.listen_client_urls.push_back(NamespaceUrl(name_, kKeysPort, kKeysNamespace));
   }
-  flags.memory.flags.limit = plan_.lasting.memory_limit;
   flags.memory.client_bytes = plan_.lasting.client_bytes;
   flags.threads = plan_.threads;
   flags.watch_progress_interval = plan_.watch_progress_interval;

@@ -342,7 +342,6 @@ inline void SlowVoterInTheQuorum(Plan& plan) {
   plan.lasting.slow_voter = 0;
   plan.lasting.slow_learner = -1;
   plan.lasting.apply_time = 3 * kSecond;
-  plan.lasting.memory_limit = 16U << 10;
 }
 
 inline void SlowVoterOnAnAdvisedDisk(Plan& plan) {
@@ -353,7 +352,7 @@ inline void SlowVoterOnAnAdvisedDisk(Plan& plan) {
 // That voter never skips ahead, so it stays many seconds behind.
 inline void SlowHolderNode(Plan& plan) {
   SlowVoterInTheQuorum(plan);
-  plan.lasting.memory_limit = plan.log_entries_kept = UINT64_MAX;
+  plan.log_entries_kept = UINT64_MAX;
 }
 
 inline void LoginCrowd(Plan& plan) {

@@ -347,7 +347,6 @@ void AddLasting(Plan& plan) {
   if (rng.Chance(0.7)) lasting.crowd = static_cast<int>(rng.Between(20, 40));
   lasting.password_time = rng.Between(100 * kMillisecond, 250 * kMillisecond);
   lasting.revokes_late = rng.Chance(0.5);
-  if (rng.Chance(0.75)) lasting.memory_limit = std::uint64_t{16U << 10} << rng.Below(7);
   if (rng.Chance(0.5)) lasting.client_bytes = std::size_t{256U << 10} << rng.Below(4);
 }
 

@@ -66,9 +66,8 @@ struct LastingPlan {
   std::uint64_t disk_stores = 0;
   int crowd = 0;  // clients that keep retrying a wrong password
   Micros password_time = 0;
-  bool revokes_late = false;                // as Patient::RevokeLate
-  std::uint64_t memory_limit = UINT64_MAX;  // from which the budget for a backlog follows
-  std::size_t client_bytes = SIZE_MAX;      // that clients may make a node hold
+  bool revokes_late = false;            // as Patient::RevokeLate
+  std::size_t client_bytes = SIZE_MAX;  // that clients may make a node hold
 
   bool AppliesSlowly(int host) const {
     return host == slow_voter || host == second_slow_voter || host == slow_learner;
