@@ -95,6 +95,15 @@ TEST_F(AccessTest, ALeaseIsCheckedWithoutWalkingItsKeys) {
   EXPECT_EQ(Check(mvcc::PutOp{.key = "a"}), Error::kNone);
 }
 
+TEST_F(AccessTest, EachLeaseOfATransactionIsCheckedOnce) {
+  mvcc::TxnOp txn;
+  for (const int lease : {1, 2, 1, 3, 2, 3}) {
+    txn.success.emplace_back(mvcc::PutOp{.key = "a", .lease = lease});
+  }
+  EXPECT_EQ(Alice().CheckTxn(txn, keys), Error::kNone);
+  EXPECT_EQ(seeks, 3);
+}
+
 TEST_F(AccessTest, EachKindOfCallerGetsItsOwnError) {
   const auto put_by = [this](const mvcc::Actor& actor) {
     return CheckApplied(*rules.now, actor, mvcc::PutOp{.key = "a"}, keys);

@@ -113,6 +113,7 @@ coppice_test(node_test
     snapshot/state_fetcher_test.cc
     snapshot/state_rows_test.cc
     event_feed_test.cc
+    requests/write_cost_test.cc
   DEPS node disk mvcc_testing)
 
 coppice_test(node_tracing_test

@@ -130,7 +130,8 @@ void StateAccess::Write(const api::Request& request, const mvcc::Command& comman
     return replier->FailNotProposed(api::ToStatus(api::EtcdError::kNoSpace));
   }
   const mvcc::CommandCost cost = store_.CostOf(newest, command);
-  if (const Status status = CheckWriteCost(command, cost, options_.memory); !status.ok()) {
+  if (const Status status = CheckWriteCost(command, cost, options_.memory, *facts_->version);
+      !status.ok()) {
     return replier->FailNotProposed(status);
   }
   if (request.span) request.span->BeginPhase("propose");

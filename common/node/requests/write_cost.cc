@@ -8,6 +8,7 @@
 #include <variant>
 
 #include "common/base/memory_plan.h"
+#include "common/compat/write_responses.h"
 
 namespace coppice::node {
 namespace {
@@ -45,7 +46,8 @@ struct RewritesValue {
 }
 
 [[gnu::noinline]] Status CheckResultBytes(const mvcc::Command& command, std::uint64_t bytes,
-                                          const Budget* memory) {
+                                          const Budget* memory,
+                                          const replica::ClusterVersion& versions) {
   if (bytes > kRewrittenBytesMax && std::visit(RewritesValue(), command)) {
     return MakeStatus(StatusCode::kInvalidArgument,
                       fmt::format("etcdserver: a request with ignore_value may rewrite and return "
@@ -58,6 +60,17 @@ struct RewritesValue {
                                   "would return up to {}: read with Range requests, or ask for "
                                   "less with prev_kv",
                                   FormatMiB(kWriteResultBytesMax), FormatMiB(bytes)));
+  }
+  // Not by the cluster version, which is also the previous one while a new node has not reported.
+  const auto needs_small = [](const auto& node) {
+    return compat::NeedsSmallWriteResponses(node.second);
+  };
+  if (bytes > compat::kWriteResponseBytesMax && std::ranges::any_of(versions.nodes, needs_small)) {
+    return MakeStatus(
+        StatusCode::kInvalidArgument,
+        fmt::format("etcdserver: a request that writes may return {} until every node "
+                    "is upgraded, and this one would return up to {}",
+                    FormatMiB(compat::kWriteResponseBytesMax), FormatMiB(bytes)));
   }
   if (memory == nullptr || bytes <= memory->left() / 8) return OkStatus();
   return MakeStatus(
@@ -72,10 +85,10 @@ struct RewritesValue {
 }  // namespace
 
 Status CheckWriteCost(const mvcc::Command& command, const mvcc::CommandCost& cost,
-                      const Budget* memory) {
+                      const Budget* memory, const replica::ClusterVersion& versions) {
   if (cost.too_many_keys || cost.keys > cost.keys_that_fit) return TooManyKeys(cost);
   if (cost.bytes <= kUnbudgetedResultBytes) return OkStatus();
-  return CheckResultBytes(command, cost.bytes, memory);
+  return CheckResultBytes(command, cost.bytes, memory, versions);
 }
 
 }  // namespace coppice::node

@@ -4,6 +4,7 @@
 #include "common/base/status.h"
 #include "common/mvcc/store.h"
 #include "common/mvcc_types/ops.h"
+#include "common/replica/version/cluster_version.h"
 
 namespace coppice::node {
 
@@ -12,6 +13,6 @@ namespace coppice::node {
 // ResourceExhausted if only `memory`, the leader's budget or null, is short, and otherwise
 // InvalidArgument. Thread: any.
 Status CheckWriteCost(const mvcc::Command& command, const mvcc::CommandCost& cost,
-                      const Budget* memory);
+                      const Budget* memory, const replica::ClusterVersion& versions);
 
 }  // namespace coppice::node
