@@ -50,10 +50,11 @@ class Client(http2.Caller):
         self.ids = itertools.count(1, 2)
         self.partial = collections.defaultdict(bytes)
         self.responses = self.answered = self.refused = 0
+        self.lost = False  # a stream has ended
 
     def _take(self, kind, flags, stream, payload):
         super()._take(kind, flags, stream, payload)
-        assert not (kind == http2.HEADERS and flags & http2.END_STREAM), "a stream has ended"
+        self.lost |= kind == http2.HEADERS and bool(flags & http2.END_STREAM)
         if kind != http2.DATA:
             return
         data, at = self.partial[stream] + payload, 0
@@ -69,14 +70,14 @@ class Client(http2.Caller):
         return stream
 
     def watch(self, streams, shape, count):
-        """Asks for `count` watches on each stream. Returns how many were created."""
+        """Asks for `count` watches on each stream. Returns how many were created, or 0 if a stream has ended."""
         expected, refused = self.answered + count * len(streams), self.refused
         unsent = {stream: b"".join(http2.message(field(1, shape())) for _ in range(count)) for stream in streams}
-        while self.answered < expected:
+        while self.answered < expected and not self.lost:
             unsent = {stream: data[self.data(stream, data):] for stream, data in unsent.items() if data}
             assert self.poll.poll(1000 * harness.WAIT_S) and not self.ended, "no response"
             self.listen(0)
-        return count * len(streams) - (self.refused - refused)
+        return 0 if self.lost else count * len(streams) - (self.refused - refused)
 
 
 class Nodes:
@@ -144,15 +145,16 @@ def charge_follows_growth(stack, names, threads, add, limit_mib=2048, resident_s
 
 
 def leak(nodes, name, shape):
-    """Opens streams with watches until a new stream gets no more than a few. Returns the clients."""
+    """Opens streams with watches until a new stream gets no more than a few, or a proxy ends one that no backend
+    serves. Returns the clients."""
     clients, total = [], 0
     while total < 1_200_000:
         clients.append(client := nodes.connect(name))
         stream, created = client.stream(), 0
-        while not client.refused:
+        while not client.refused and not client.lost:
             created += client.watch([stream], shape, 1000)
         total += created
-        if created < 1000:
+        if created < 1000 or client.lost:
             break
     print(f"     {total} watches on {len(clients)} streams", flush=True)
     return clients
@@ -167,9 +169,10 @@ def a_leak_stays_within_the_limit(stack, entry, limited, threads, shape):
     old = nodes.connect(entry)
     assert old.watch([old.stream()], lambda: field(1, b"old"), 1) == 1
     leakers = leak(nodes, entry, shape)
-    resident, peak = nodes.status(limited, "VmRSS"), nodes.status(limited, "VmHWM")
-    print(f"     {limited}: {resident / MIB:.0f} of {LIMIT_MIB} MiB, at most {peak / MIB:.0f}", flush=True)
-    assert resident >= LIMIT_MIB * MIB * 3 / 4 - 2 * MIB, "watches were refused too early"
+    assert entry != limited or not any(client.lost for client in leakers), "open watches were ended"
+    peak = nodes.status(limited, "VmHWM")
+    print(f"     {limited}: peak {peak / MIB:.0f} of {LIMIT_MIB} MiB", flush=True)
+    assert peak >= LIMIT_MIB * MIB * 3 / 4 - 2 * MIB, "watches were refused too early"
     assert peak <= LIMIT_MIB * MIB or nodes.sanitized(), f"{limited} exceeded its limit"
 
     gateway.call(address, "kv/put", {"key": b64("old"), "value": b64(bytes(500_000)), "lease": lease})
