@@ -10,6 +10,8 @@ namespace {
 
 // Reopening a catch-up and regrowing its window takes about so many round trips.
 constexpr int kPauseRoundTrips = 4;
+// With its reference count, and its slot or its turn.
+constexpr std::size_t kCatchUpBytes = sizeof(CatchUp) + 80;
 
 // The watcher needs older events than its ring has, would take them, and is in no cohort.
 bool NeedsCohort(const MuxWatcher* w) {
@@ -17,6 +19,11 @@ bool NeedsCohort(const MuxWatcher* w) {
 }
 
 }  // namespace
+
+CatchUp::CatchUp(CatchUps& all, Subscription& s)
+    : Upstream(s, /*live=*/false),
+      all_(all),
+      charge_(all.shared_.options.watch_memory, kCatchUpBytes) {}
 
 // Adds the watchers whose next revision is in [next_, last] to the cohort.
 void CatchUp::Enlist(Revision last) {

@@ -16,7 +16,7 @@ class CatchUps;
 // the ring drop those events before the watchers take them, they form another cohort.
 class CatchUp final : public Upstream {
  public:
-  CatchUp(CatchUps& all, Subscription& s) : Upstream(s, /*live=*/false), all_(all) {}
+  CatchUp(CatchUps& all, Subscription& s);
 
  private:
   friend CatchUps;
@@ -38,6 +38,7 @@ class CatchUp final : public Upstream {
   bool HasCohort() const;
 
   CatchUps& all_;
+  mvcc::WatchMemory::Charge charge_;
   Revision next_ = 0;          // the cohort has been given everything below
   Revision quiet_from_ = 0;    // its stream has brought no event from here on
   std::list<Queued> queue_;    // while all of the cohort's sinks are full...
