@@ -128,7 +128,7 @@ def add_connections(nodes, name):
 def add_leases(nodes, name):
     grant = b"\x08\xff\x7f"  # a TTL of hours
     address = nodes.cluster.node(name).client
-    assert http2.call_all(address, b"/etcdserverpb.Lease/LeaseGrant", [grant] * 130_000, at_once=200) == 130_000
+    assert http2.call_all(address, b"/etcdserverpb.Lease/LeaseGrant", [grant] * 130_000, at_once=2000) == 130_000
     return 130_000
 
 
