@@ -189,7 +189,10 @@ class ReplaceWorld {
   // --- Faults.
 
   void BeginHistory(Revision fork, bool forced = false, Revision bump = 0) {
-    const bool auth = auth_ < 0 ? rng_.Chance(0.5) : auth_ != 0;
+    const bool drawn = auth_ < 0 ? rng_.Chance(0.5) : auth_ != 0;
+    // No node leaves a cluster that has authentication for one that has none (ADR 0027).
+    const bool auth = drawn || had_auth_;
+    had_auth_ = auth;
     histories_.Begin({.began = now(), .auth = auth, .fork = fork, .bump = bump});
     Note(auth ? "histories-with-auth" : "histories-without-auth");
     RunFor(rng_.Between(0, rng_.Chance(0.15) ? 12 * kSecond : kSecond));
@@ -387,6 +390,7 @@ class ReplaceWorld {
 
   const Plan plan_;
   const int auth_;  // RunOptions::auth
+  bool had_auth_ = false;
   Rng rng_{plan_.seed, 0x4e91ace};
   Scheduler scheduler_;
   Trace trace_;

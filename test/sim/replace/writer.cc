@@ -36,7 +36,7 @@ std::string PutOnce(const Histories::Write& write) {
 void HistoryWriter::Begin() {
   using enum api::Method;
   Enqueue(kRange, TwoStrings("a", "b"));
-  if (!histories_.current().auth) return Enqueue(kAuthDisable, "");
+  if (!histories_.current().auth) return;
   for (const char* user : {"root", "app"}) {
     Enqueue(kUserAdd, TwoStrings(user, user));
     Enqueue(kUserGrantRole, TwoStrings(user, "root"));
