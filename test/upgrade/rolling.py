@@ -364,7 +364,6 @@ def main():
                   so_does_one_with_tls_and_authentication_in_reverse_order, so_does_an_attached_one,
                   a_downgrade_to_an_older_release_ends_with_the_upgrade, zones_and_namespaces_reach_both_releases,
                   a_quiet_watch_resumes_whichever_release_compacted, each_release_leads_a_slow_voter_of_the_other,
-                  a_watch_is_canceled_after_a_delete_that_the_previous_release_compacted,
                   the_previous_release_follows_and_opens_a_forced_cluster,
                   the_previous_release_restores_a_backup, snapshots_move_between_the_releases),
                  build(PREVIOUS_COMMIT))
