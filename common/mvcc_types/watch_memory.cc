@@ -18,6 +18,10 @@ constexpr std::uint64_t kIdleStoreBytes = 32U << 20;
 constexpr std::uint64_t kCeilingParts = 26;  // of the whole process, for a new watch
 constexpr std::uint64_t kFloorParts = 2;     // that watches get, whatever else is in use
 constexpr std::uint64_t kReserveParts = 1;
+// What resumed and few watchers may take above the ceiling. Otherwise a little growth of the data
+// would use up the reserve, and one client's leak would lock out all others.
+constexpr std::uint64_t kResumedExcessParts = 2;
+constexpr std::uint64_t kFewExcessParts = 3;
 
 std::uint64_t PartsOf(const MemoryPlan& plan, std::uint64_t parts) {
   return plan.current_limit() / 32 * parts;
@@ -51,8 +55,9 @@ std::uint64_t WatchMemory::left() const {
 }
 
 bool WatchMemory::Admits(std::size_t key_bytes, Claim claim) const {
-  const std::uint64_t reserve = claim == Claim::kFew ? 0 : PartsOf(plan_, kReserveParts);
-  return left() > key_bytes + (claim == Claim::kResumed ? reserve / 2 : reserve);
+  if (claim == Claim::kMany) return left() > key_bytes + PartsOf(plan_, kReserveParts);
+  const std::uint64_t excess = claim == Claim::kFew ? kFewExcessParts : kResumedExcessParts;
+  return held_.used() + key_bytes < limit() + PartsOf(plan_, excess);
 }
 
 void WatchMemory::AddMetrics(metrics::Registry& registry) const {

@@ -30,7 +30,7 @@ class WatchMemory {
   // Claim says how much of the reserve a new watcher may use, so that others' leaks spare it.
   enum class Claim : std::uint8_t {
     kMany,     // none
-    kResumed,  // half: a proxy's subscription that may have watchers already
+    kResumed,  // most: a proxy's subscription that may have watchers already
     kFew,      // all: its stream or proxy has fewer than kFewWatchers
   };
   static constexpr std::size_t kFewWatchers = 128;
@@ -57,7 +57,7 @@ class WatchMemory {
 
   // Whether a watcher with keys of `key_bytes` may be added.
   bool Admits(std::size_t key_bytes, Claim claim) const;
-  std::uint64_t limit() const;  // with the reserve
+  std::uint64_t limit() const;  // with a part of the reserve
   std::uint64_t left() const;
   void AddMetrics(metrics::Registry& registry) const;
 

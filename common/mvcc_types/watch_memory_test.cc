@@ -23,7 +23,7 @@ TEST_F(WatchLimitTest, WatchesFillThreeQuartersOfAProcessAndLeaveTheBudgetAlone)
   WatchMemory::Charge charge(&memory_, kLimit / 2 - (32U << 20));
   EXPECT_TRUE(memory_.Admits(0, Claim::kMany));
   EXPECT_EQ(clients_.used(), 0U);
-  charge.Add(kLimit / 8);
+  charge.Add(kLimit / 4);
   EXPECT_FALSE(memory_.Admits(0, Claim::kFew));
 }
 
@@ -32,7 +32,9 @@ TEST_F(WatchLimitTest, TheReserveIsLeftToThoseThatMayUseIt) {
     WatchMemory::Charge charge(&memory_, memory_.limit() - kLimit / 40);
     EXPECT_FALSE(memory_.Admits(0, Claim::kMany));
     EXPECT_TRUE(memory_.Admits(0, Claim::kResumed));
-    charge.Add(kLimit / 40 - 1000);
+    data_ = kLimit / 16;
+    EXPECT_TRUE(memory_.Admits(0, Claim::kResumed)) << "although the data has grown";
+    charge.Add(kLimit / 40 + kLimit / 32 - 1000);
     EXPECT_FALSE(memory_.Admits(0, Claim::kResumed));
     EXPECT_TRUE(memory_.Admits(0, Claim::kFew));
     EXPECT_FALSE(memory_.Admits(2000, Claim::kFew));

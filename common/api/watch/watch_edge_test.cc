@@ -117,7 +117,7 @@ TEST_F(WatchEdgeTest, AStreamForWhichNoMemoryIsLeftEndsAsUnavailable) {
   Budget held(SIZE_MAX);
   const Budget clients(SIZE_MAX);
   const mvcc::WatchMemory memory(held, clients, PlanMemory({.limit = 1U << 30}));
-  const mvcc::WatchMemory::Charge others(&memory, memory.limit());
+  const mvcc::WatchMemory::Charge others(&memory, 1U << 30);
   WatchEdge edge(loop_, source_, admitter_, {.watch_memory = &memory});
   edge.OnStart(call_);
   EXPECT_EQ(call_.status_, MakeStatus(StatusCode::kUnavailable, mvcc::kNoWatchMemory));

@@ -90,7 +90,7 @@ TEST_F(WatchSessionMany, AStreamWithoutMemoryForItsFirstWatchEndsAsUnavailable) 
   Budget held(SIZE_MAX);
   const Budget clients(SIZE_MAX);
   const mvcc::WatchMemory memory(held, clients, PlanMemory({.limit = 1U << 30}));
-  const mvcc::WatchMemory::Charge others(&memory, memory.limit());
+  const mvcc::WatchMemory::Charge others(&memory, 1U << 30);
   Start({.memory = &memory});
   Create({});
   EXPECT_THAT(out_.Take(), IsEmpty());
