@@ -2,7 +2,7 @@
 """Reports what the watches of python3-etcd3 deliver, for test/e2e/clients/watch_ends.py.
 
 Argument: HOST:PORT. Each line of input, "PREFIX REVISION", opens a watch with prev_kv. All watches share one stream,
-which is not read between the lines "pause" and "resume".
+which is not read between the lines "pause" and "resume". After "impatient", it gives up a creation after a second.
 """
 
 import functools
@@ -36,8 +36,8 @@ def watch(client, prefix, revision):
         client.add_watch_prefix_callback(prefix, functools.partial(report, prefix), start_revision=int(revision),
                                          prev_kv=True)
         say(prefix, "created")
-    except etcd3.Etcd3Exception as error:
-        say(prefix, "error", error)
+    except (etcd3.Etcd3Exception, grpc.RpcError) as error:
+        say(prefix, "error", type(error).__name__)
 
 
 def main():
@@ -49,6 +49,8 @@ def main():
             say("paused")
         elif line == "resume\n":
             PAUSED.release()
+        elif line == "impatient\n":
+            client.watcher.timeout = 1
         else:
             watch(client, *line.split())
 

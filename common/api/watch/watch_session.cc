@@ -78,7 +78,7 @@ void WatchSession::OnMessage(Time now, std::string_view message) {
 // --- The request queue: admits, opens and refuses watches in order.
 
 void WatchSession::Enqueue(WatchRequest request, std::size_t bytes) {
-  Pending pending{.request = std::move(request), .ticket = ++tickets_};
+  Pending pending{.request = std::move(request), .ticket = ++tickets_, .arrived_at = now_};
   pending.bytes = sizeof(Pending) + bytes;
   if (pending_.size() >= options_.requests_max || held_bytes_ + pending.bytes > held_max_) {
     finish_ = MakeStatus(StatusCode::kResourceExhausted, "etcdserver: too many requests");
@@ -87,6 +87,8 @@ void WatchSession::Enqueue(WatchRequest request, std::size_t bytes) {
   if (pending.request.kind == WatchRequest::Kind::kCreate) {
     if (pending.request.create.range.Empty()) pending.refused = kEmptyRange;
     if (pending.request.create.start < 0) pending.refused = kCompacted;
+    if (pending.request.create.watch_id == 0) unnamed_create_at_ = now_;
+    if (!pending_.empty() && SeemsAbandoned(pending_.front())) return EndUnavailable(kOpenTimedOut);
   }
   held_bytes_ += pending.bytes;
   pending_.push_back(std::move(pending));
@@ -151,7 +153,7 @@ void WatchSession::OnAdmitted(Time now, std::uint64_t ticket, const Status& stat
     it->admitted = true;
     it->prepared->floor = std::max(revision, options_.min_revision);
   } else if (Temporary(status.code())) {
-    if (watchers_.empty()) return EndUnavailable(ReasonOf(status));
+    if (!Postpone(*it)) return EndUnavailable(ReasonOf(status));
     const WatchCreate& create = it->request.create;
     postponed_.push_back({ticket, create.range, create.start != 0, /*repeated=*/true});
     admit_at_ = std::min(admit_at_, now_ + options_.admit_again);
@@ -161,6 +163,20 @@ void WatchSession::OnAdmitted(Time now, std::uint64_t ticket, const Status& stat
     source_.Close(*std::exchange(it->prepared, nullptr));
   }
   Pump();
+}
+
+// Returns false if the stream must end instead.
+bool WatchSession::Postpone(Pending& pending) {
+  pending.postponed = true;
+  return !watchers_.empty() && !SeemsAbandoned(pending);
+}
+
+// Python's clients send one create at a time, and take any `created` for the latest one. Once they
+// have given one up, answering it would hand its events to the next watch. Creates that arrive
+// together come from a client that pairs them in order.
+bool WatchSession::SeemsAbandoned(const Pending& pending) const {
+  constexpr Micros kTogether = 250 * kMillisecond;
+  return pending.postponed && unnamed_create_at_ > pending.arrived_at + kTogether;
 }
 
 void WatchSession::Pump() {
@@ -208,7 +224,7 @@ bool WatchSession::Open(Pending& pending) {
   opening_ = nullptr;
   if (!open) {
     // A proxy that reaches no backend must let its client try another endpoint.
-    if (now_ >= open_by_ && watchers_.empty()) EndUnavailable(kOpenTimedOut);
+    if (now_ >= open_by_ && !Postpone(pending)) EndUnavailable(kOpenTimedOut);
     if (now_ >= open_by_ || open_by_ == kNever) open_by_ = now_ + options_.open_timeout;
     return false;
   }

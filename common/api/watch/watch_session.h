@@ -64,7 +64,8 @@ struct WatchSessionOptions {
 // Clients act on a compaction revision and on the stream's status, and ignore other cancellations.
 // So a watch that cannot get some revision is canceled as if that were compacted, and one that its
 // source gives up for another reason ends the stream as Unavailable. A create that cannot be served
-// for the moment waits, unless the stream has no open watch to lose by ending as Unavailable.
+// for the moment waits, unless the stream has no open watch to lose by ending as Unavailable, or
+// the client seems to have given it up.
 //
 // Invariants: between `created` and `canceled`, the headers sent to a watch never go back;
 // created.header.revision is start - 1 if start_revision was 0, and then not below any header that
@@ -148,8 +149,10 @@ class WatchSession final : public mvcc::WatchSink {
     std::string refused{};              // why, if not empty
     mvcc::Watcher* prepared = nullptr;  // once its admission was asked for
     std::size_t bytes = 0;              // that it holds
-    bool asked = false;                 // for its admission
+    Time arrived_at = 0;
+    bool asked = false;  // for its admission
     bool admitted = false;
+    bool postponed = false;  // it could not be served for the moment
   };
 
   void Enqueue(WatchRequest request, std::size_t bytes);
@@ -157,6 +160,8 @@ class WatchSession final : public mvcc::WatchSink {
   std::int64_t NextId(const WatchCreate& create);
   bool HasMemory(const WatchCreate& create) const;
   bool AskAdmissions();
+  bool Postpone(Pending& pending);
+  bool SeemsAbandoned(const Pending& pending) const;
   void Pump();
   bool Answer(Pending& pending);  // false: not yet
   bool Open(Pending& pending);
@@ -189,6 +194,7 @@ class WatchSession final : public mvcc::WatchSink {
   std::vector<Admission> admissions_;
   std::vector<Admission> postponed_;  // asked for again at admit_at_
   Time admit_at_ = kNever;
+  Time unnamed_create_at_ = 0;  // when the last create without a watch ID arrived
   std::optional<Status> finish_;
   WatchWriter writer_;
   WatchGuard guard_{options_.rights, source_, watchers_, out_, finish_};

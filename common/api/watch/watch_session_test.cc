@@ -112,6 +112,22 @@ TEST_F(WatchSessionTest, AWatchWaitsForItsSourceForAsLongAsAnotherIsOpen) {
             MakeStatus(StatusCode::kUnavailable, "etcdserver: request timed out"));
 }
 
+TEST_F(WatchSessionTest, ALaterCreateBehindAPostponedOneEndsTheStream) {
+  Start();
+  Create({});
+  source_.hold = true;
+  Create({});
+  Create({});
+  const Time later = session_->NextDeadline();
+  session_->Poll(later);
+  EXPECT_FALSE(session_->finish().has_value()) << "those two came together";
+  session_->OnMessage(later, CreateMessage({.id = 7}));
+  EXPECT_FALSE(session_->finish().has_value()) << "its client pairs the responses by ID";
+  session_->OnMessage(later, CreateMessage({}));
+  EXPECT_EQ(session_->finish(),
+            MakeStatus(StatusCode::kUnavailable, "etcdserver: request timed out"));
+}
+
 TEST_F(WatchSessionTest, AnUndeliverableRevisionLooksCompactedOnlyToTheClient) {
   Start();
   Create({});

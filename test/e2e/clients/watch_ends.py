@@ -136,6 +136,20 @@ def a_new_watch_waits_for_a_quorum_beside_an_open_one(commands):
                 program.expect(key, f"event {revision}")
 
 
+def a_creation_that_python_gave_up_is_not_taken_for_the_next(command):
+    with harness.coppice(3, 1, 1) as cluster, contextlib.ExitStack() as stack:
+        programs = watching(stack, cluster, [command], "first")
+        for name in ("v2", "v3"):
+            cluster.kill(name)
+        for program in programs:
+            program.send("impatient")
+            program.send("given-up", 0)
+            program.send("next", 0)
+        for program in programs:
+            program.expect("given-up", "error WatchTimedOut")
+            program.expect("first", "error UNAVAILABLE")
+
+
 def a_revoked_role_closes_the_channel_of_a_go_watch(command):
     with auth_cluster.running(auth_cluster.Coppice, voters=1) as cluster, contextlib.ExitStack() as stack:
         root = cluster.enable()
@@ -167,6 +181,7 @@ def main():
             except toolchains.LeftOut as why:
                 results.skip("etcd's Go client", why)
         results.each(cases + ([a_paused_reader_gets_every_event] if "long" in sys.argv[1:] else []), commands)
+        results.each([a_creation_that_python_gave_up_is_not_taken_for_the_next], commands[0])
     return results.close()
 
 
