@@ -96,13 +96,13 @@ class FullFollowerTest : public CoreTest {
     Step(Appended{Term(1), Index(3)});
     Step(OwnHealth{.health = {}, .takes_entries = false});
   }
-  // Returns the reply, if it needs no sync.
   AppendReply Send(std::uint64_t leader, Append append, std::uint64_t commit) {
     Take();
     append.commit = Index(commit);
     append.round = ++round_;
     From(leader, std::move(append));
-    return out_.send_now.empty() ? AppendReply() : std::get<AppendReply>(out_.send_now[0].message);
+    const auto& sent = out_.send_now.empty() ? out_.send_after_durable : out_.send_now;
+    return sent.empty() ? AppendReply() : std::get<AppendReply>(sent[0].message);
   }
   std::uint64_t round_ = 0;
 };
