@@ -195,6 +195,8 @@ TEST_F(AccessControlTest, ABackupIsRefusedIfItsCallerLostRootWhileItWasMade) {
   Change({auth::GrantRole("alice", "root")});
   Make();
   const Client& client = Ask(api::Method::kSnapshot, "", kAlice, ReadMode::kSerializable);
+  FinishRound();
+  Turn();
   Change({auth::RevokeRole("alice", "root")});
   ASSERT_TRUE(host.Work());
   EXPECT_EQ(client.status, api::ToStatus(api::EtcdError::kPermissionDenied));
