@@ -56,7 +56,8 @@ class ArchiveRun {
     cluster_.Start();
     for (int round = 0; round < 2 && !testing::Test::HasFailure(); ++round) {
       Disturb();
-      Write(kNoticedWithin);
+      // The age may count from the end of a start that the last fault began.
+      Write(kNoticedWithin + 2 * kSecond);
       for (Archiving& learner : learners_) CheckAge(learner);
       CheckExports();
       Repair();
