@@ -328,7 +328,9 @@ void BeginLog(const CommonFlags& flags) {
   SetLogOutputs(flags.log_outputs);
   for (const std::string& warning : flags.warnings) COPPICE_LOG(kWarn, "{}", warning);
   for (const std::string& warning : NamespaceWarnings(flags)) COPPICE_LOG(kWarn, "{}", warning);
-  COPPICE_LOG(kInfo, "transactions are limited to {}", DescribeTxnLimits(flags));
+  if (flags.limits.txn_ops_max > api::Limits().txn_ops_max) {
+    COPPICE_LOG(kInfo, "transactions are limited to {}", DescribeTxnLimits(flags));
+  }
 }
 
 void AddCommonFlags(CommandLine& line, CommonFlags& flags) {
