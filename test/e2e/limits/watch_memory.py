@@ -187,6 +187,14 @@ def a_leak_stays_within_the_limit(stack, entry, limited, threads, shape):
     harness.eventually(lambda: nodes.cluster.scrape(limited).sum("coppice_watch_memory_bytes") < MIB)
 
 
+def small_streams_stay_within_the_limit(stack, name, role):
+    """Streams with few watches may use the reserve, so they take the node furthest."""
+    nodes = Nodes(stack, [name], {role: LIMIT_MIB}, 1)
+    streams = ((client, client.stream()) for client in (nodes.connect(name) for _ in range(100)) for _ in range(50))
+    assert any(client.watch([stream], distinct, 100) < 100 for client, stream in streams), "no watch was refused"
+    assert nodes.status(name, "VmHWM") <= LIMIT_MIB * MIB or nodes.sanitized(), f"{name} exceeded its limit"
+
+
 SHORT = [
     ("distinct watches are charged at a proxy and its backend", charge_follows_growth, ["p1", "v1"], 1,
      add_watches(distinct, 30_000)),
@@ -210,6 +218,8 @@ LONG = [
     ("a leak at a learner", a_leak_stays_within_the_limit, "l1", "l1", 4, distinct),
     ("a leak of one range at a proxy's loops", a_leak_stays_within_the_limit, "p1", "p1", 4, shared),
     ("a leak at a proxy's backend", a_leak_stays_within_the_limit, "p1", "v1", 1, prefixes),
+    ("a leak of small streams at a proxy", small_streams_stay_within_the_limit, "p1", "proxy"),
+    ("a leak of small streams at a voter", small_streams_stay_within_the_limit, "v1", "voter"),
 ]
 
 
