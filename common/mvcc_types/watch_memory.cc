@@ -13,8 +13,8 @@ namespace {
 constexpr std::uint64_t kIdleProxyBytes = 16U << 20;
 constexpr std::uint64_t kIdleStoreBytes = 32U << 20;
 
-// In 32nds of the memory limit. What lies above the ceiling is for buffers, bursts of requests and
-// the allocator.
+// In 32nds of the memory limit. What watches leave is for buffers, bursts of requests and the
+// allocator.
 constexpr std::uint64_t kCeilingParts = 26;  // of the whole process, for a new watch
 constexpr std::uint64_t kFloorParts = 2;     // that watches get, whatever else is in use
 constexpr std::uint64_t kReserveParts = 1;

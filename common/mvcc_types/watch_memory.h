@@ -57,7 +57,8 @@ class WatchMemory {
 
   // Whether a watcher with keys of `key_bytes` may be added.
   bool Admits(std::size_t key_bytes, Claim claim) const;
-  std::uint64_t limit() const;  // with a part of the reserve
+  // Claim::kMany stops a little below this limit, and the other claims may exceed it.
+  std::uint64_t limit() const;
   std::uint64_t left() const;
   void AddMetrics(metrics::Registry& registry) const;
 
