@@ -120,6 +120,8 @@ enum class Mutant : std::uint8_t {
   kMergeToOlderDelete,     // ...or joins two ranges of its table at the older revision
   kSkipDeleteFloor,        // ...or a store trusts a table that lacks deletes
   kFullFollowerIsDeaf,     // a follower fills its disk instead of skipping, then drops heartbeats
+  kCacheTrustsProgress,    // a client's cache takes any progress for a proof of its freshness
+  kCacheForgetsOwnWrite,   // ...or serves a read before it has its session's write
   kEnd,
 };
 
