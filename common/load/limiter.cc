@@ -47,7 +47,8 @@ bool Limit::Matches(std::string_view caller, const Address& address) const {
          (!network || network->Contains(address));
 }
 
-Verdict Reserve(const Buckets& buckets, Time now, std::uint64_t request_bytes, Micros wait_max) {
+Verdict Reserve(const Buckets& buckets, Time now, std::uint64_t request_bytes, Micros wait_max,
+                std::uint32_t requests) {
   Verdict verdict;
   for (const auto& bucket : buckets) {
     verdict.estimate = std::max(verdict.estimate, bucket->response_bytes.load());
@@ -55,13 +56,14 @@ Verdict Reserve(const Buckets& buckets, Time now, std::uint64_t request_bytes, M
   const double bytes = static_cast<double>(request_bytes) + verdict.estimate;
   for (const auto& bucket : buckets) {
     const Limit& limit = bucket->limit;
-    verdict.wait =
-        std::max({verdict.wait, WaitFor(bucket->requests_paid_at, now, CostOf(1, limit.requests)),
-                  WaitFor(bucket->bytes_paid_at, now, CostOf(bytes, limit.bytes))});
+    const double cost = CostOf(requests, limit.requests);
+    if (requests > 1 && cost > kLimitDebtMax) return {.refused_by = &limit, .too_many = true};
+    verdict.wait = std::max({verdict.wait, WaitFor(bucket->requests_paid_at, now, cost),
+                             WaitFor(bucket->bytes_paid_at, now, CostOf(bytes, limit.bytes))});
     if (verdict.wait > wait_max) return {.refused_by = &limit};
   }
   for (const auto& bucket : buckets) {
-    AddCost(bucket->requests_paid_at, now, CostOf(1, bucket->limit.requests));
+    AddCost(bucket->requests_paid_at, now, CostOf(requests, bucket->limit.requests));
     AddCost(bucket->bytes_paid_at, now, CostOf(bytes, bucket->limit.bytes));
   }
   return verdict;

@@ -66,12 +66,16 @@ constexpr Micros kLimitDebtMax = 60 * kSecond;
 
 struct Verdict {
   const Limit* refused_by = nullptr;  // points into the buckets; nothing was charged then
+  bool too_many = false;              // that limit would refuse the request at any time
   Micros wait = 0;                    // until the request's slot
   double estimate = 0;                // bytes that were charged for the response
 };
 
 // Charges a request to all buckets, unless one of them would delay it by more than `wait_max`.
-Verdict Reserve(const Buckets& buckets, Time now, std::uint64_t request_bytes, Micros wait_max);
+// One that counts as several `requests` is also refused if they cost more than kLimitDebtMax,
+// because the excess would be free.
+Verdict Reserve(const Buckets& buckets, Time now, std::uint64_t request_bytes, Micros wait_max,
+                std::uint32_t requests = 1);
 // Charges work that cannot be refused, and returns how long its stream must pause. Bytes without a
 // request wait only for the byte limits.
 Micros Spend(const Buckets& buckets, Time now, int requests, std::uint64_t bytes);

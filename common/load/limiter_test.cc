@@ -23,6 +23,26 @@ TEST(Limiter, PassesABurstThenDelaysThenRefuses) {
   EXPECT_EQ(Reserve(buckets, kLimiterStart, 0, 2 * kSecond).refused_by, &buckets[0]->limit);
 }
 
+TEST(Limiter, HoldsTheRateForBatchesBelowAndAboveTheBurst) {
+  for (const std::uint32_t batch : {32U, 128U, 1000U}) {
+    const Buckets buckets = Rebuild({}, {RateOf("a", 100)});
+    double passed = 0;
+    for (Time now = kLimiterStart; now < kLimiterStart + 100 * kSecond; now += kMillisecond) {
+      if (Reserve(buckets, now, 0, 0, batch).refused_by == nullptr) passed += batch;
+    }
+    EXPECT_NEAR(passed, 10'000, 100 + batch) << batch;
+  }
+}
+
+TEST(Limiter, RefusesABatchThatItCouldNotChargeInFull) {
+  const Buckets buckets = Rebuild({}, {RateOf("bytes", 0, 1000), RateOf("a", 2)});
+  const Verdict verdict = Reserve(buckets, kLimiterStart, 0, 2 * kSecond, 121);
+  EXPECT_EQ(verdict.refused_by, &buckets[1]->limit);
+  EXPECT_TRUE(verdict.too_many);
+  EXPECT_EQ(Reserve(buckets, kLimiterStart, 0, 0, 120).refused_by, nullptr);
+  EXPECT_NE(Reserve(buckets, kLimiterStart + 59 * kSecond, 0, 0).refused_by, nullptr);
+}
+
 TEST(Limiter, HoldsTheRateUnderAHundredfoldLoad) {
   const Buckets buckets = Rebuild({}, {RateOf("a", 300)});
   int passed = 0;

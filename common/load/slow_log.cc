@@ -94,7 +94,11 @@ std::string InQuotes(std::string_view text) {
 
 std::string DescribeCall(const SlowRequest& request) {
   std::string out(request.method);
-  if (request.operations > 1) out += fmt::format(" with {} operations, one", request.operations);
+  if (request.requests > 1) {
+    out += fmt::format(" with {} ranges, one", request.requests);
+  } else if (request.operations > 1) {
+    out += fmt::format(" with {} operations, one", request.operations);
+  }
   if (request.key) out += " of " + InQuotes(*request.key);
   if (!request.range_end.empty()) out += " to " + InQuotes(request.range_end);
   if (!request.user.empty()) out += " by user " + InQuotes(request.user);
@@ -124,10 +128,12 @@ std::optional<std::string> SlowLog::Add(const SlowRequest& request) {
   // Sizes count in steps, so that among small requests the slowest is kept.
   const std::uint64_t size = (request.bytes_in + request.bytes_out) / 65536 + request.keys / 1000;
   const std::tuple cost(request.work, size, request.took);
-  if (held_++ == 0 || cost > worst_cost_) {
+  if (held_ == 0 || cost > worst_cost_) {
+    worst_requests_ = request.requests;
     worst_cost_ = cost;
     worst_ = Describe(request);
   }
+  held_ += request.requests;
   return std::nullopt;
 }
 
@@ -136,7 +142,7 @@ std::optional<std::string> SlowLog::Tick() {
     lines_left_ = std::min(lines_left_ + 1, kBurst);
     return std::nullopt;
   }
-  const std::uint64_t omitted = std::exchange(held_, 0) - 1;
+  const std::uint64_t omitted = std::exchange(held_, 0) - worst_requests_;
   if (omitted > 0) worst_ += fmt::format("; {} cheaper slow requests were not logged", omitted);
   return std::exchange(worst_, {});
 }

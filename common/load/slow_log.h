@@ -21,6 +21,7 @@ struct SlowRequest {
   std::optional<std::string_view> key{};
   std::string_view range_end{};
   std::uint32_t operations = 0;  // of a transaction
+  std::uint32_t requests = 1;    // that it counts as: the ranges of a read-only transaction
   std::string_view user{};
   io::Origin origin{};
   Micros took = 0;  // includes the next four, and the delays
@@ -60,7 +61,8 @@ class SlowLog {
 
  private:
   int lines_left_ = kBurst;
-  std::uint64_t held_ = 0;
+  std::uint64_t held_ = 0;            // requests
+  std::uint64_t worst_requests_ = 0;  // of those
   std::tuple<Micros, std::uint64_t, Micros> worst_cost_;
   std::string worst_;
 };

@@ -26,6 +26,17 @@ TEST(SlowLog, ALineSaysWhoWhatAndWhereTheTimeWent) {
             "500 bytes out, served by node 8e");
 }
 
+TEST(SlowLog, CountsEachRangeOfAReadOnlyTransaction) {
+  SlowLog log;
+  for (int i = 0; i < SlowLog::kBurst; ++i) log.Add({});
+  log.Add({.method = "Txn", .key = "a", .operations = 30, .requests = 20, .took = kSecond});
+  log.Add({.method = "Txn", .key = "b", .operations = 9, .requests = 7, .took = 2 * kSecond});
+  log.Add({.method = "Range"});
+  const std::string line = log.Tick().value_or("");
+  EXPECT_THAT(line, testing::HasSubstr(R"(Txn with 7 ranges, one of "b")"));
+  EXPECT_THAT(line, testing::HasSubstr("; 21 cheaper slow requests"));
+}
+
 TEST(SlowLog, DelaysNameTheirNodesAndLeaveOutTheRequestsOwnWork) {
   const Delays delays = {{WaitStage::kSilence, NodeId(7), kSecond},
                          {WaitStage::kLogSync, NodeId(1), 2 * kSecond},

@@ -47,6 +47,7 @@ struct Meter::Ticket : PendingCalls::Link {
       : meter(&its_meter),
         method(request.method),
         mode(request.consistency.mode),
+        requests(RequestsIn(request.method, request.bytes)),
         bytes(request.bytes),
         principal(request.principal),
         origin(request.origin),
@@ -83,6 +84,7 @@ struct Meter::Ticket : PendingCalls::Link {
   ReadMode mode;
   bool was_limited = false;
   bool logged = false;
+  std::uint32_t requests;           // that it counts as
   const char* left_with = nullptr;  // the error of a client that no longer waits
   std::string_view bytes;
   Principal principal;
@@ -264,19 +266,36 @@ void Meter::ClientLeft(Ticket& ticket) {
       ticket.bytes_out - std::exchange(ticket.charged_bytes_out, ticket.bytes_out) +
       (ends ? ticket.bytes.size() : 0));
   load::Cost cost{};
-  cost[load::kRequests] = ends ? 1 : 0;
+  cost[load::kRequests] = ends ? ticket.requests : 0;
   cost[load::kBytes] = static_cast<double>(bytes);
   cost[load::kSeconds] = static_cast<double>(time) * (1.0 / kSecond);
-  cost[load::kLimited] = ends && ticket.was_limited ? 1 : 0;
+  cost[load::kLimited] = ends && ticket.was_limited ? ticket.requests : 0;
   const double weight = accounting_.Count(now, cost);
   if (weight > 0) Attribute(ticket, cost, weight);
 }
 
 COPPICE_FLATTEN void Meter::Attribute(const Ticket& ticket, const load::Cost& cost, double weight) {
+  if (ticket.requests > 1) return AttributeRanges(ticket, cost, weight);
   load::Accounting::Cause cause{ticket.origin, UserOf(ticket.principal),
                                 SubjectOf(ticket.method, ticket.bytes).key};
   if (cause.prefix) cause.prefix = PrefixOf(*cause.prefix);
   accounting_.Attribute(cause, cost, weight);
+}
+
+// Each range has an equal part of the cost. Neighbours with the same prefix are added together.
+void Meter::AttributeRanges(const Ticket& ticket, const load::Cost& cost, double weight) {
+  load::Accounting::Cause cause{ticket.origin, UserOf(ticket.principal), std::nullopt};
+  const double share = weight / ticket.requests;
+  double sum = 0;
+  for (const std::string_view range : RangesOfTxn(ticket.bytes)) {
+    std::optional<std::string_view> prefix = SubjectOf(Method::kRange, range).key;
+    if (prefix) prefix = PrefixOf(*prefix);
+    if (sum > 0 && prefix != cause.prefix)
+      accounting_.Attribute(cause, cost, std::exchange(sum, 0));
+    cause.prefix = prefix;
+    sum += share;
+  }
+  accounting_.Attribute(cause, cost, sum);
 }
 
 void Meter::AttributeWatch(Identity& caller, std::string_view key, const load::Cost& cost,
@@ -316,7 +335,7 @@ void Meter::Log(load::SlowRequest request) {
 void Meter::LogSlow(Ticket& ticket, const Served* served, std::string_view error) {
   // A backup is always long.
   if (ticket.method == Method::kSnapshot || std::exchange(ticket.logged, true)) return;
-  slow_requests_.Add();
+  slow_requests_.Add(ticket.requests);
   const Served known = served == nullptr ? Served() : *served;
   const Time now = loop_.now();
   // After a pause, the answer may be read before the client's cancellation.
@@ -329,6 +348,7 @@ void Meter::LogSlow(Ticket& ticket, const Served* served, std::string_view error
       .key = subject.key,
       .range_end = subject.range_end,
       .operations = subject.operations,
+      .requests = ticket.requests,
       .user = UserOf(ticket.principal),
       .origin = ticket.origin,
       .took = now - ticket.opened,

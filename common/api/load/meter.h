@@ -22,8 +22,9 @@ class Identity;
 // requests and large deletes (ADR 0045). What other nodes forward is counted there, before any
 // merging.
 //
-// A request is counted when it ends. The 1,000 oldest are also charged each second for their time
-// and bytes so far. Thread: the loop's. The repliers that it makes may outlive it.
+// A request is counted when it ends, and a read-only transaction once for each range. The 1,000
+// oldest are also charged each second for their time and bytes so far. Thread: the loop's. The
+// repliers that it makes may outlive it.
 class Meter {
  public:
   // `authenticator` may be null. It and `metrics` outlive this.
@@ -61,6 +62,8 @@ class Meter {
   void Finish(Ticket& ticket, const Served* served, std::string_view error);
   void Charge(Ticket& ticket, bool ends);
   void Attribute(const Ticket& ticket, const load::Cost& cost, double weight);
+  [[gnu::noinline]] void AttributeRanges(const Ticket& ticket, const load::Cost& cost,
+                                         double weight);
   void AttributeWatch(Identity& caller, std::string_view key, const load::Cost& cost,
                       double weight);
   std::string_view PrefixOf(std::string_view key) const;

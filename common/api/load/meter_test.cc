@@ -56,6 +56,32 @@ TEST(Subject, ATransactionIsAboutItsFirstRange) {
   EXPECT_FALSE(SubjectOf(Method::kTxn, "\x12\x7f").key);
 }
 
+// Returns `count` reads of `key` in a transaction's success (2) or failure (3) branch.
+std::string ReadsInBranch(std::uint32_t branch, int count, std::string_view key = "k") {
+  std::string ops;
+  for (int i = 0; i < count; ++i) ops += FieldOf(branch, FieldOf(1, FieldOf(1, key)));
+  return ops;
+}
+
+TEST(RequestsIn, AReadOnlyTransactionCountsTheRangesOfItsLargerBranch) {
+  const auto nested = [](const std::string& txn) { return FieldOf(2, FieldOf(4, txn)); };
+  const auto count = [](const std::string& txn) { return RequestsIn(Method::kTxn, txn); };
+  EXPECT_EQ(count(FieldOf(1, FieldOf(3, "compared"))), 1U);
+  EXPECT_EQ(count(ReadsInBranch(2, 5) + ReadsInBranch(3, 2)), 5U);
+  EXPECT_EQ(count(ReadsInBranch(2, 2) + ReadsInBranch(3, 5)), 5U);
+  EXPECT_EQ(count(ReadsInBranch(2, 2) + nested(ReadsInBranch(2, 1) + ReadsInBranch(3, 4)) +
+                  ReadsInBranch(3, 5)),
+            6U);
+  std::string deep = ReadsInBranch(2, 7);
+  for (int i = 0; i < 45; ++i) deep = nested(deep);
+  EXPECT_EQ(count(deep), 7U);
+  for (int i = 0; i < 1000; ++i) deep = nested(deep);
+  EXPECT_EQ(count(deep), 1U);  // the parser refuses it
+  EXPECT_EQ(count(ReadsInBranch(2, 5) + nested(FieldOf(3, FieldOf(3, FieldOf(1, "k"))))), 1U);
+  EXPECT_EQ(count(ReadsInBranch(2, 5) + "\x12\x7f"), 1U);
+  EXPECT_EQ(RequestsIn(Method::kPut, ReadsInBranch(2, 5)), 1U);
+}
+
 class MeterTest : public testing::Test {
  protected:
   // Like the edge's, it owns the request's bytes.
@@ -110,6 +136,29 @@ TEST_F(MeterTest, CountsEachRequestOnceHoweverItEnds) {
   EXPECT_DOUBLE_EQ(Sum(load::kRequests), 3);
   EXPECT_DOUBLE_EQ(Sum(load::kBytes), 3 * 28 + 5);
   EXPECT_EQ(slow(), 0U);
+}
+
+TEST_F(MeterTest, CountsEachRangeOfABatchUnderItsOwnPrefix) {
+  const std::string batch =
+      ReadsInBranch(2, 2, "/a/x") + ReadsInBranch(2, 1, "/b/x") + ReadsInBranch(2, 1, "/a/y");
+  Request request;
+  request.method = Method::kTxn;
+  request.bytes = batch;
+  const auto replier = meter_->Track(request, std::make_unique<Caller>(*this));
+  replier->OnLimited(0);
+  driven_.Turn(kSecond);
+  replier->Ok({}, {});
+  const load::Usage usage = meter_->Report();
+  EXPECT_DOUBLE_EQ(usage.total[load::kRequests] * 3, 4);
+  EXPECT_DOUBLE_EQ(usage.total[load::kLimited] * 3, 4);
+  EXPECT_DOUBLE_EQ(usage.total[load::kSeconds] * 3, 1);
+  EXPECT_DOUBLE_EQ(usage.rankings[load::kUsers].rows.at(0).cost[load::kRequests] * 3, 4);
+  const auto& rows = usage.rankings[load::kPrefixes].rows;
+  ASSERT_EQ(rows.size(), 2U);
+  for (const load::Row& row : rows) {
+    EXPECT_DOUBLE_EQ(row.cost[load::kRequests] * 3, row.name == "/a/" ? 3 : 1) << row.name;
+  }
+  EXPECT_EQ(slow(), 4U);
 }
 
 TEST_F(MeterTest, AResponseWithoutRoomIsNotCounted) {

@@ -1,5 +1,8 @@
 #include "common/api/load/subject.h"
 
+#include <algorithm>
+
+#include "common/api/wire/parse.h"
 #include "common/api/wire/wire_scan.h"
 
 namespace coppice::api {
@@ -64,7 +67,39 @@ void AddTxnSubject(std::string_view txn, int depth, Subject& out) {
   Prefer(compared, out);
 }
 
+void AddTxnRanges(std::string_view txn, Ranges& out);
+
+void AddBranchRanges(std::string_view txn, std::uint32_t branch, Ranges& out) {
+  for (FieldScanner ops(txn); ops.Next();) {
+    if (ops.tag() != WireTag(branch, WireType::kBytes)) continue;
+    for (FieldScanner fields(ops.bytes()); fields.Next();) {
+      if (fields.tag() == WireTag(1, WireType::kBytes)) out.push_back(fields.bytes());
+      if (fields.tag() == WireTag(4, WireType::kBytes)) AddTxnRanges(fields.bytes(), out);
+    }
+  }
+}
+
+void AddTxnRanges(std::string_view txn, Ranges& out) {
+  const auto before = std::ssize(out);
+  AddBranchRanges(txn, 2, out);
+  const auto successes = std::ssize(out) - before;
+  AddBranchRanges(txn, 3, out);
+  const auto success = out.begin() + before;
+  const auto failure = success + successes;
+  out.end() - failure > successes ? out.erase(success, failure) : out.erase(failure, out.end());
+}
+
 }  // namespace
+
+Ranges RangesOfTxn(std::string_view txn) {
+  Ranges ranges;
+  if (OnlyReads(Method::kTxn, txn)) AddTxnRanges(txn, ranges);  // which also limits the nesting
+  return ranges;
+}
+
+std::uint32_t RequestsInTxn(std::string_view txn) {
+  return std::max(static_cast<std::uint32_t>(RangesOfTxn(txn).size()), 1U);
+}
 
 Subject SubjectOf(Method method, std::string_view request) {
   if (method == Method::kRange || method == Method::kDeleteRange) return KeysIn(request, 1, 2);

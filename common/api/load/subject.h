@@ -4,6 +4,7 @@
 #include <optional>
 #include <string_view>
 
+#include "absl/container/inlined_vector.h"
 #include "common/api/node.h"
 
 namespace coppice::api {
@@ -20,5 +21,18 @@ struct Subject {
 // A transaction is about its first operation on a range, or else its first operation, or else its
 // first comparison. Accepts any bytes. Pure.
 Subject SubjectOf(Method method, std::string_view request);
+
+// Returns the RangeRequests of a read-only transaction, including nested ones, as views into it.
+// Only one branch runs, so it takes the one with more ranges. The result is empty for a transaction
+// that can write or is malformed. Accepts any bytes. Pure.
+using Ranges = absl::InlinedVector<std::string_view, 4>;
+Ranges RangesOfTxn(std::string_view txn);
+
+// Returns how many requests this one counts as, in rate limits and statistics: one for each of
+// those ranges, and at least one.
+std::uint32_t RequestsInTxn(std::string_view txn);
+inline std::uint32_t RequestsIn(Method method, std::string_view request) {
+  return method == Method::kTxn ? RequestsInTxn(request) : 1;
+}
 
 }  // namespace coppice::api

@@ -1,5 +1,7 @@
 #include "common/api/load/throttle.h"
 
+#include <fmt/format.h>
+
 #include <algorithm>
 #include <optional>
 #include <utility>
@@ -50,6 +52,15 @@ bool IsSubjectToLimits(const Request& request) {
     default:
       return false;
   }
+}
+
+Status RefusalOf(const load::Verdict& verdict, std::uint32_t requests) {
+  Status refusal = load::RefusalBy(*verdict.refused_by);
+  if (!verdict.too_many) return refusal;
+  return MakeStatus(
+      refusal.code(),
+      fmt::format("{}: the transaction has {} ranges, more than the limit allows in a minute",
+                  MessageOf(refusal), requests));
 }
 
 }  // namespace
@@ -132,15 +143,17 @@ void Throttle::Admit(const Request& request, std::unique_ptr<Replier> replier) {
   // The other half of the client's time is left for the work and the answer.
   const Micros patience = std::max<Micros>(request.deadline - now, 0) / 2;
   const bool may_wait = delayed_.size() < kWaitingMax && replier->MayDelay(/*refused=*/false);
-  load::Verdict verdict = load::Reserve(buckets, now, request.bytes.size(),
-                                        may_wait ? std::min(patience, load::kLimitWaitMax) : 0);
+  const std::uint32_t requests = RequestsIn(request.method, request.bytes);
+  load::Verdict verdict =
+      load::Reserve(buckets, now, request.bytes.size(),
+                    may_wait ? std::min(patience, load::kLimitWaitMax) : 0, requests);
   const bool over = verdict.refused_by != nullptr;
   if (over && MayHoldUpALock(request)) {
     const Micros wait = load::SpendUrgently(buckets, now, request.bytes.size());
     verdict.wait = refused_.size() < kWaitingMax ? std::min(wait, patience) : 0;
   } else if (over) {
     limits_.shared()->CountRefused();
-    const Status refusal = load::RefusalBy(*verdict.refused_by);
+    const Status refusal = RefusalOf(verdict, requests);
     if (refused_.size() < kWaitingMax && replier->MayDelay(/*refused=*/true)) {
       return Enqueue(refused_, std::min(patience, load::kRefusalDelay),
                      {request, std::move(replier), refusal});

@@ -105,6 +105,26 @@ TEST_F(ThrottleTest, PassesOtherClientsAndExemptRequests) {
   EXPECT_GT(Send(Method::kRange, kSecond, 7, "\n\x06health\x12\x01z")->limited, 0);
 }
 
+TEST_F(ThrottleTest, ChargesEachRangeOfATransactionUnlessItWrites) {
+  const auto ranges = [](int count) {
+    std::string txn;
+    for (int i = 0; i < count; ++i) txn += "\x12\x05\x0a\x03\x0a\x01k";
+    return txn;
+  };
+  const std::string reads = ranges(10);
+  const std::string writes = reads + "\x1a\x05\x12\x03\x0a\x01k";
+  const std::string too_many = ranges(601);
+  SetLimit(10, 0);
+  const auto refused = Send(Method::kTxn, 7 * kSecond, 7, too_many);
+  EXPECT_EQ(Send(Method::kTxn, 7 * kSecond, 7, reads)->limited, -1);
+  EXPECT_EQ(Send(Method::kTxn, 7 * kSecond, 7, writes)->limited, 100 * kMillisecond);
+  EXPECT_EQ(Send(Method::kTxn, 7 * kSecond, 7, reads)->limited, 1100 * kMillisecond);
+  driven_.Turn(kSecond);
+  EXPECT_EQ(refused->refusal, absl::ResourceExhaustedError(
+                                  "coppice: rate limit \"slow\" exceeded: the transaction has "
+                                  "601 ranges, more than the limit allows in a minute"));
+}
+
 TEST_F(ThrottleTest, ChargesResponses) {
   SetLimit(0, 100);
   Send();
