@@ -30,6 +30,9 @@ Watches::Options WatchOptions(const ProxyLoop::Settings& settings, api::Meter& m
   Watches::Options options = settings.watches;
   options.rate_limits = settings.frontend.load.limits;
   options.meter = &meter;
+  options.history = [lineage = settings.node.pool.lineage] {
+    return replica::HistoryName(lineage->Get());
+  };
   options.on_compacted = api::CountCompactedWatches(*settings.node.metrics);
   return options;
 }

@@ -96,6 +96,7 @@ void Watches::OnChange() {
     options.meter = options_.meter;
     options.events = options_.events;
     options.watch_memory = options_.watch_memory;
+    options.history = options_.history;
     options.marks = &node_.marks();
     options.wake_source = [this] { Step(); };
     edge_ = std::make_unique<api::WatchEdge>(loop_, source(), *this, std::move(options));

@@ -2,8 +2,10 @@
 
 #include <cstddef>
 #include <cstdint>
+#include <functional>
 #include <memory>
 #include <optional>
+#include <string>
 #include <string_view>
 #include <utility>
 #include <vector>
@@ -43,6 +45,7 @@ class Watches final : public api::StreamHandler,
     mvcc::EventMemory events{};
     replica::OnCompacted on_compacted{};
     const mvcc::WatchMemory* watch_memory = nullptr;
+    std::function<std::string()> history{};  // as in api::WatchEdgeOptions
     int loops = 1;
     Watches* home = nullptr;  // the first loop's; null: this is it
   };

@@ -54,7 +54,8 @@ WatchService::Options WatchOptions(int index, const IoSettings& settings, links:
           &meter,
           settings.events,
           api::CountCompactedWatches(metrics),
-          settings.watch_memory};
+          settings.watch_memory,
+          [lineage = settings.lineage] { return replica::HistoryName(lineage->Get()); }};
 }
 
 // Of the time, what reads must leave. Writes come first at a voter, and all rounds of the cluster

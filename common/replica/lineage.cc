@@ -1,5 +1,7 @@
 #include "common/replica/lineage.h"
 
+#include <fmt/format.h>
+
 #include <algorithm>
 #include <iterator>
 #include <utility>
@@ -57,6 +59,11 @@ bool IsUnverifiable(const Lineage& own, const Lineage& peer) {
   const TermStart& newest = peer.terms->back();
   return newest.first.term == peer.last.term && StartsEarlier(newest, own.terms->back()) &&
          AtSameIndex(*own.terms, newest) == nullptr;
+}
+
+std::string HistoryName(const Lineage& lineage) {
+  if (lineage.terms->empty() || lineage.terms->back().first.term < lineage.last.term) return {};
+  return fmt::format("{:016x}", lineage.terms->back().id);
 }
 
 TermStartsPtr Merged(const TermStartsPtr& terms, const TermStarts& more) {

@@ -57,6 +57,10 @@ bool Diverge(const Lineage& a, const Lineage& b);
 // is either far behind or part of another history, and only its progress can tell which.
 bool IsUnverifiable(const Lineage& own, const Lineage& peer);
 
+// Returns the history's name for clients (ADR 0072): the ID of the newest term, in hexadecimal.
+// It is empty if that ID is missing, because an older one may be shared with another history.
+std::string HistoryName(const Lineage& lineage);
+
 // These two return `terms` itself if nothing is new.
 TermStartsPtr Merged(const TermStartsPtr& terms, const TermStarts& more);
 // Adds what a committed entry tells. `previous` is the term of the entry before it.

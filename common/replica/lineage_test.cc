@@ -18,6 +18,15 @@ bool DivergeBothWays(const Lineage& a, const Lineage& b) {
   return Diverge(a, b);
 }
 
+TEST(Lineage, AHistoryIsNamedByItsNewestTermOrNotAtAll) {
+  const Lineage image = Written(Elected({}, 0xa1), 5);
+  EXPECT_EQ(HistoryName(image), "00000000000000a1");
+  EXPECT_EQ(HistoryName(Elected(image, 0xb2)), "00000000000000b2");
+  EXPECT_EQ(HistoryName({Elected(image, 0xb2).terms, image.last}), "00000000000000b2");
+  EXPECT_EQ(HistoryName(Elected(image, 0)), "");
+  EXPECT_EQ(HistoryName({}), "");
+}
+
 TEST(Lineage, ARecreatedClusterDivergesHoweverLongItsLogIs) {
   const Lineage old = Written(Elected({}, 1), 10);
   for (const std::uint64_t entries : {0U, 10U, 1000U}) {

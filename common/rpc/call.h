@@ -34,6 +34,10 @@ class ServerCall final : public Call,
   io::Origin origin() const override;
   ConnectionState* connection_state() override;
   std::string_view common_name() const override;
+  void SendHeaders(
+      std::span<const std::pair<std::string_view, std::string_view>> metadata) override {
+    if (!finished()) writer_.SubmitHeaders(metadata);
+  }
   void Write(std::span<const std::string_view> pieces) override;
   void BeginParts(std::size_t total) override;
   void AppendPart(std::string_view part) override;

@@ -60,6 +60,19 @@ void ResponseWriter::Close() {
   trailers_.clear();
 }
 
+void ResponseWriter::SubmitHeaders(
+    std::span<const std::pair<std::string_view, std::string_view>> metadata) {
+  COPPICE_CHECK(!begun(), "headers precede the first message");
+  head_ = Head::kGrpc;
+  const auto first = ResponseHeaders();
+  std::vector<nghttp2_nv>& fields = wire_->core.fields;
+  fields.assign(first.begin(), first.end());
+  for (const auto& [name, value] : metadata) {
+    fields.push_back(Nv(name, value, NGHTTP2_NV_FLAG_NO_COPY_NAME));
+  }
+  nghttp2_submit_response(wire_->session, stream_id_, fields.data(), fields.size(), &provider_);
+}
+
 void ResponseWriter::BeginMessage(std::size_t size, bool streams) {
   COPPICE_CHECK(parts_left_ == 0, "a message ends before the next begins");
   COPPICE_CHECK(size <= UINT32_MAX, "gRPC has 32 bits for a message's length");

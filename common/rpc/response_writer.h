@@ -46,6 +46,8 @@ class ResponseWriter {
     return bytes < 0 ? 0 : static_cast<std::size_t>(bytes);
   }
 
+  // As Call::SendHeaders. Without it, the first message submits headers that have no metadata.
+  void SubmitHeaders(std::span<const std::pair<std::string_view, std::string_view>> metadata);
   void BeginMessage(std::size_t size, bool streams);
   void ExpectParts(std::size_t total) { parts_left_ = total; }
   // As PlainCall::Client::Begin.

@@ -102,6 +102,10 @@ class Call {
   // The view lives as long as the call.
   virtual std::string_view common_name() const { return {}; }
 
+  // Sends the response headers with this metadata, whose names are as for Finish. Call it only
+  // right before the first message. A plain HTTP client does not get the metadata.
+  virtual void SendHeaders(
+      std::span<const std::pair<std::string_view, std::string_view>> /*metadata*/) {}
   // Queues one message: `pieces` are copied in order behind one length prefix.
   virtual void Write(std::span<const std::string_view> pieces) = 0;
   // A message in parts, for an answer whose length is known before its bytes: `total` bytes follow

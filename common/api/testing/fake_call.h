@@ -19,6 +19,11 @@ class FakeCall final : public rpc::Call {
   int listener() const override { return listener_; }
   rpc::ConnectionState* connection_state() override { return connection_; }
   std::string_view common_name() const override { return common_name_; }
+  void SendHeaders(
+      std::span<const std::pair<std::string_view, std::string_view>> metadata) override {
+    COPPICE_CHECK(messages_.empty(), "headers precede the first message");
+    for (const auto& [name, value] : metadata) headers_.emplace_back(name, value);
+  }
   void Write(std::span<const std::string_view> pieces) override {
     std::string& message = messages_.emplace_back();
     for (std::string_view piece : pieces) message.append(piece);
@@ -54,6 +59,7 @@ class FakeCall final : public rpc::Call {
   bool finished_ = false;
   Status status_;
   std::vector<std::string> messages_;
+  std::vector<std::pair<std::string, std::string>> headers_;
   std::vector<std::pair<std::string, std::string>> trailers_;
 };
 

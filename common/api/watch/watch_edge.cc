@@ -1,6 +1,7 @@
 #include "common/api/watch/watch_edge.h"
 
 #include <algorithm>
+#include <array>
 #include <list>
 #include <string>
 #include <utility>
@@ -31,6 +32,11 @@ constexpr Micros kMotionlessMax = 30 * kSecond;  // then its age protects no sta
 constexpr Micros kRulesAgeMax = kSecond;
 // Admissions share a read only if their bounds are equal.
 constexpr Micros kRulesAgeStep = 100 * kMillisecond;
+
+std::array<std::pair<std::string_view, std::string_view>, 1> HistoryMetadata(
+    std::string_view name) {
+  return {{{"coppice-history", name}}};
+}
 
 // Whether the client itself asks for freshness. A listener's default does not count.
 bool AsksForFreshness(const rpc::Metadata& metadata, const Consistency& resolved) {
@@ -71,10 +77,10 @@ class WatchEdge::Stream final : public WatchOut,
 
   void Write(std::span<const std::string_view> pieces) override {
     for (const std::string_view piece : pieces) written_ += piece.size();
-    if (!finished_) call_.Write(pieces);
+    if (BeginResponse()) call_.Write(pieces);
   }
   void BeginParts(std::size_t total) override {
-    if (!finished_) call_.BeginParts(total);
+    if (BeginResponse()) call_.BeginParts(total);
   }
   void AppendPart(std::string_view part) override {
     written_ += part.size();
@@ -185,7 +191,9 @@ class WatchEdge::Stream final : public WatchOut,
   bool finished() const { return finished_; }
   void Finish(const Status& status) {
     if (std::exchange(finished_, true)) return;
-    call_.Finish(status);
+    const std::string history = named_ ? edge_.options_.history() : std::string();
+    if (history.empty()) return call_.Finish(status);
+    call_.Finish(status, HistoryMetadata(history));
   }
   // The call is over: nothing may touch it.
   void Abandon() { finished_ = true; }
@@ -195,6 +203,7 @@ class WatchEdge::Stream final : public WatchOut,
   const bool has_token;
   const ListenerDefault& listener;
   std::list<WatchSession::Admission> unadmitted;  // the first may wait for a rate limit
+  bool confirmed = false;                         // a linearizable admission has succeeded
   bool screening = false;
   bool wants_probe = false;
   bool probing = false;
@@ -203,6 +212,19 @@ class WatchEdge::Stream final : public WatchOut,
   Time deadline = kNever;  // in deadlines_
 
  private:
+  // Returns whether the call takes another response.
+  bool BeginResponse() {
+    if (finished_) return false;
+    if (!responded_) SendHeaders();
+    return true;
+  }
+  [[gnu::noinline]] void SendHeaders() {
+    responded_ = true;
+    if (!confirmed || !edge_.options_.history) return;
+    const std::string history = edge_.options_.history();
+    named_ = !history.empty();
+    if (named_) call_.SendHeaders(HistoryMetadata(history));
+  }
   void Charge(const mvcc::KeyRange& range, const load::Cost& cost) {
     Meter* const meter = edge_.options_.meter;
     if (meter != nullptr && !finished_) meter->CountWatch(identity_, range.begin, cost);
@@ -218,6 +240,8 @@ class WatchEdge::Stream final : public WatchOut,
   Time checked_at_ = 0;   // by CheckPause
   bool charged_ = false;  // the first of `unadmitted`
   bool finished_ = false;
+  bool responded_ = false;
+  bool named_ = false;  // the headers had the history's name
   bool wants_drained_ = false;
   std::uint64_t written_ = 0;  // bytes
   std::uint64_t sent_ = 0;     // of those, at the last MeasureStall
@@ -479,6 +503,7 @@ void WatchEdge::OnAdmitted(Stream& stream, const WatchSession::Admission& admiss
     const Consistency needed = Relaxed(stream, admission).value_or(stream.consistency());
     if (needed.mode != mode) return Admit(stream, admission, needed);
   }
+  if (status.ok() && mode == ReadMode::kLinearizable) stream.confirmed = true;
   stream.session().OnAdmitted(loop_.now(), admission.ticket, StreamStatusOf(status),
                               stream.EarliestStart(admission, revision));
   Drive(stream);

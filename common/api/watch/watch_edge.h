@@ -7,6 +7,7 @@
 #include <memory>
 #include <optional>
 #include <set>
+#include <string>
 #include <string_view>
 #include <utility>
 #include <vector>
@@ -69,6 +70,9 @@ struct WatchEdgeOptions {
   Meter* meter = nullptr;                           // outlives the edge; or null
   mvcc::EventMemory events{};
   const mvcc::WatchMemory* watch_memory = nullptr;  // outlives the edge; null: no limit
+  // Returns the name of the history that the process follows, or nothing if it is unknown. The name
+  // must cover all that the admitter and the source have reported. Null: streams get no name.
+  std::function<std::string()> history{};
 };
 
 // etcdserverpb.Watch/Watch on one loop: joins each call to a WatchSession. Outlives the server;
@@ -78,6 +82,10 @@ struct WatchEdgeOptions {
 // asks for a consistency, it is admitted as a serializable read, or with authentication as a
 // bounded one, so that the rules are fresh (ADR 0036). With watch-start=local, so is any other
 // watch. It then opens no earlier than what its connection has seen.
+//
+// A stream whose first response follows a linearizable admission names its history in the metadata
+// coppice-history, in its headers and again in its trailers (ADR 0072). Other streams get no name:
+// without a ReadIndex round, it could be that of a history which the voters have left.
 //
 // The driver, each turn in which the source stepped: edge.Poll(now), and then the source's effects
 // once more (mux.Poll, hub.PollHistory), as watchers may have opened. A timer of its own covers

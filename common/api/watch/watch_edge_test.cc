@@ -16,7 +16,9 @@
 namespace coppice::api {
 namespace {
 
+using testing::ElementsAre;
 using testing::IsEmpty;
+using testing::Pair;
 using testing::SizeIs;
 
 class FakeAdmitter final : public WatchAdmitter {
@@ -48,8 +50,9 @@ class WatchEdgeTest : public testing::Test {
     EXPECT_TRUE(response.ParseFromString(call_.messages_.at(i)));
     return response;
   }
-  static std::string Create(const std::string& key) {
+  static std::string Create(const std::string& key, Revision start = 0) {
     etcdserverpb::WatchRequest request;
+    request.mutable_create_request()->set_start_revision(start);
     request.mutable_create_request()->set_key(key);
     return request.SerializeAsString();
   }
@@ -58,13 +61,16 @@ class WatchEdgeTest : public testing::Test {
   FakeSource source_;
   FakeAdmitter admitter_;
   int wakes_ = 0;
+  std::string history_ = "first";
   FakeCall call_;
   WatchEdge edge_{loop_,
                   source_,
                   admitter_,
-                  {.cluster_id = 7, .member_id = 8, .listener_defaults = {}, .wake_source = [this] {
-                     ++wakes_;
-                   }}};
+                  {.cluster_id = 7,
+                   .member_id = 8,
+                   .listener_defaults = {},
+                   .wake_source = [this] { ++wakes_; },
+                   .history = [this] { return history_; }}};
 };
 
 TEST_F(WatchEdgeTest, ALeasedWatchIsAdmittedAsLinearizable) {
@@ -74,6 +80,56 @@ TEST_F(WatchEdgeTest, ALeasedWatchIsAdmittedAsLinearizable) {
   edge_.OnMessage(call_, Create("k"));
   EXPECT_TRUE(Response(0).created());
   EXPECT_EQ(admitter_.last_consistency.mode, ReadMode::kLinearizable);
+  edge_.OnDone(call_);
+}
+
+TEST_F(WatchEdgeTest, NamesTheHistoryAfterTheReadIndexRoundAndAgainAtTheEnd) {
+  call_.metadata_.values[kConsistencyKey] = "linearizable";
+  call_.metadata_.any_key = true;
+  admitter_.hold = true;
+  edge_.OnStart(call_);
+  edge_.OnMessage(call_, Create("k", 5));
+  history_ = "second";
+  admitter_.held.at(0)(OkStatus(), 0);
+  history_ = "third";
+  admitter_.hold = false;
+  edge_.OnMessage(call_, Create("l"));
+  edge_.OnShutdown(call_);
+  EXPECT_THAT(call_.messages_, SizeIs(2));
+  EXPECT_THAT(call_.headers_, ElementsAre(Pair("coppice-history", "second")));
+  EXPECT_THAT(call_.trailers_, ElementsAre(Pair("coppice-history", "third")));
+  edge_.OnDone(call_);
+}
+
+TEST_F(WatchEdgeTest, AStreamThatBeginsWithoutAReadIndexRoundNamesNoHistory) {
+  edge_.OnStart(call_);
+  edge_.OnMessage(call_, Create("k", 5));
+  edge_.OnMessage(call_, Create("l"));
+  edge_.OnShutdown(call_);
+  EXPECT_THAT(call_.messages_, SizeIs(2));
+  EXPECT_THAT(call_.headers_, IsEmpty());
+  EXPECT_THAT(call_.trailers_, IsEmpty());
+  edge_.OnDone(call_);
+}
+
+// A client would take that name for the one of the stream that it tried to resume.
+TEST_F(WatchEdgeTest, AStreamWhoseAdmissionFailsNamesNoHistory) {
+  admitter_.status = ToStatus(EtcdError::kTimeout);
+  edge_.OnStart(call_);
+  edge_.OnMessage(call_, Create("k"));
+  EXPECT_TRUE(call_.finished_);
+  EXPECT_THAT(call_.trailers_, IsEmpty());
+  edge_.OnDone(call_);
+}
+
+TEST_F(WatchEdgeTest, AnUnknownHistoryIsNotNamed) {
+  history_.clear();
+  edge_.OnStart(call_);
+  edge_.OnMessage(call_, Create("k"));
+  history_ = "known";
+  edge_.OnShutdown(call_);
+  EXPECT_THAT(call_.headers_, IsEmpty());
+  EXPECT_THAT(call_.trailers_, IsEmpty());
   edge_.OnDone(call_);
 }
 

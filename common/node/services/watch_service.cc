@@ -34,6 +34,7 @@ api::WatchEdgeOptions EdgeOptions(const WatchService::Options& options, StateAcc
   out.marks = &state.marks();
   out.rate_limits = options.rate_limits;
   out.meter = options.meter;
+  out.history = options.history;
   out.wake_source = std::move(wake);
   out.refresh_source = std::move(refresh);
   return out;

@@ -2,7 +2,9 @@
 
 #include <cstdint>
 #include <deque>
+#include <functional>
 #include <memory>
+#include <string>
 #include <unordered_map>
 #include <vector>
 
@@ -42,6 +44,7 @@ class WatchService final : public links::WatchServer,
     mvcc::EventMemory events{};
     replica::OnCompacted on_compacted{};
     const mvcc::WatchMemory* watch_memory = nullptr;
+    std::function<std::string()> history{};  // as in api::WatchEdgeOptions
   };
 
   WatchService(io::Loop& loop, Options options, mvcc::Store& store, CorePort& core,
