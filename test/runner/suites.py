@@ -22,11 +22,12 @@ HEAVY = [["chaos.py"], ["ctl.py"], ["ctl_auth.py"], ["watch_scale.py", "stalled"
          ["undo.py", "long"], ["undo_space.py", "long"], ["put_storms.py", "long"], ["histories.py", "long"],
          ["cluster_choice.py", "long"], ["kept_stores.py", "long"], ["peer_urls.py", "long"],
          ["snapshot_transfer.py", "long"], ["slow_voters.py", "long"], ["slow_nodes.py", "long"],
-         ["archive_health.py", "long"], ["extract_replace.py", "long"], ["watch_memory.py", "long"]]
+         ["archive_health.py", "long"], ["extract_replace.py", "long"], ["watch_memory.py", "long"],
+         ["caches.py", "long"]]
 # CI leaves these to the step `consumers`: they need PostgreSQL, or download and compile client libraries.
 CONSUMERS = [["clients.py", "python", "etcdctl", "go", "old_go", "java", "rust"],
              ["client_packages.py", "install"], ["fleet_clients.py"], ["lock_turns.py"], ["patroni.py"],
-             ["watch_ends.py", "go", "long"]]
+             ["watch_ends.py", "go", "long"], ["fast_reads.py", "install"]]
 # CI leaves these to the step `deployment`: they are slow, or need packaging tools, Kubernetes, Prometheus or a browser.
 DEPLOYMENT: list[list[str]] = [
     ["helm.py"],
@@ -53,8 +54,8 @@ CI_ARGUMENTS = {"clients.py": ["python"], "chaos.py": ["kill-points", "partition
 LONGEST = {"attach.py", "auth_table.py", "chaos.py", "conformance.py", "docs.py", "old_data.py"}
 # Chaos expects elections and should see real syncs. Consumers run programs from their folders, as do CONTAINERS.
 # Files on a tmpfs would count against memory_resize.py's limits.
-ON_DISK = {"chaos.py", "client_packages.py", "clients.py", "containers.py", "fleet_clients.py", "lock_turns.py",
-           "memory_resize.py", "packages.py", "patroni.py", "scale_out_hosts.py", "watch_ends.py"}
+ON_DISK = {"chaos.py", "client_packages.py", "clients.py", "containers.py", "fast_reads.py", "fleet_clients.py",
+           "lock_turns.py", "memory_resize.py", "packages.py", "patroni.py", "scale_out_hosts.py", "watch_ends.py"}
 # These mostly wait, so CI gives them a lane of their own.
 WAITING = [["../soak/soak.py", "--minutes", "3", "--keys", "20000", "--seed", "1"], ["../soak/self_test.py"],
            ["rejoin.py"], ["degraded.py"]]

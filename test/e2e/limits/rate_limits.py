@@ -193,6 +193,32 @@ def whoever_top_names_is_limited(nodes):
         await_log("voter", f"wrong{i}", "matches no user: authentication is off")
 
 
+def each_range_of_a_batch_counts(nodes):
+    """A limit of one request in 10 s refuses 7 ranges at any time, and passes them beside a write."""
+    tiers = start_tiers(nodes)
+    tenant = url()
+    nodes.start("tenant", "proxy", limits_file="limits", upstream=gateway.call(
+        tiers["voter"][0], "cluster/member/list", {})["members"][0]["peerURLs"][0],
+        listen_client_urls=tenant + "?namespace=/tenant/")
+    network.serves(tenant)
+    reads = [{"request_range": {"key": gateway.b64(key)}} for key in ["/a/k"] * 5 + ["/b/k"] * 2]
+    batch = {"success": [{"request_txn": {"success": reads[:3]}}, *reads[3:]], "failure": reads[:2]}
+
+    def top_shows_each_range():
+        gateway.call(tenant, "kv/txn", batch)
+        top = harness.coppicectl.json(tiers["voter"][0], "top")
+        rates = {row["name"]: row["load"]["requests"] for row in top["prefixes"]["entries"]}
+        return "/tenant/b/" in rates and abs(rates["/tenant/a/"] / rates["/tenant/b/"] - 2.5) < 0.1
+    harness.eventually(top_shows_each_range)
+
+    set_limits("slow network=127.0.0.1 requests=0.1\n", "rate limits in force", ": 1")
+    await_log("tenant", "rate limits in force", ": 1")
+    for client in (tenant, *(client for client, _ in tiers.values())):
+        reply = gateway.request(client, "/v3/kv/txn", batch)
+        assert reply.status == 429 and f"{REFUSED}: the transaction has 7 ranges" in reply.json()["message"], reply
+        gateway.call(client, "kv/txn", {"success": [*reads, {"request_put": {"key": "aw=="}}]})
+
+
 def a_bad_file_stops_the_start(nodes):
     pathlib.Path("bad").write_text("# limits\nslow user=etl requests=many\n")
     for role in ROLES:
@@ -213,7 +239,8 @@ def main():
     results = harness.Results()
     results.each((a_network_is_limited_at_each_node, a_user_with_a_simple_token_is_limited,
                   a_user_with_a_jwt_is_limited, a_lock_is_released_above_the_limit, streams_are_slowed_and_never_fail,
-                  whoever_top_names_is_limited, a_bad_file_stops_the_start), through=network.run)
+                  whoever_top_names_is_limited, each_range_of_a_batch_counts, a_bad_file_stops_the_start),
+                 through=network.run)
     return results.close()
 
 
