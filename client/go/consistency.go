@@ -65,6 +65,17 @@ func values(md metadata.MD, key string) []string {
 	return strings.FieldsFunc(list, func(r rune) bool { return r == ',' || r == ' ' || r == '\t' })
 }
 
+func asksForLease(md metadata.MD) bool {
+	for _, key := range [...]string{consistencyKey, "coppice_consistency"} {
+		for _, list := range md[key] {
+			if strings.Contains(list, "leased") {
+				return true
+			}
+		}
+	}
+	return false
+}
+
 // checkChoice reports whether the context asks for more than serializable reads. It refuses
 // handwritten metadata that says bounded without a bound: beside the session's minimum revision, a
 // server would accept that and serve data of any age.

@@ -33,11 +33,11 @@ func must[T any](value T, err error) T {
 }
 
 // connect returns a client of the session, or a plain one if that is nil.
-func connect(t *testing.T, node string, session *Session) *clientv3.Client {
-	return connectAs(t, node, session, os.Getenv("APP_USER"), os.Getenv("APP_PASSWORD"))
+func connect(t *testing.T, node string, session *Session, options ...Option) *clientv3.Client {
+	return connectAs(t, node, session, os.Getenv("APP_USER"), os.Getenv("APP_PASSWORD"), options...)
 }
 
-func connectAs(t *testing.T, node string, session *Session, user, password string) *clientv3.Client {
+func connectAs(t *testing.T, node string, session *Session, user, password string, options ...Option) *clientv3.Client {
 	if os.Getenv("APP_CA") == "" {
 		t.Skip("run test/e2e/clients/client_packages.py")
 	}
@@ -46,7 +46,7 @@ func connectAs(t *testing.T, node string, session *Session, user, password strin
 	certificate := must(tls.LoadX509KeyPair(os.Getenv("APP_CERT"), os.Getenv("APP_KEY")))
 	create := clientv3.New
 	if session != nil {
-		create = session.New
+		create = func(config clientv3.Config) (*clientv3.Client, error) { return session.New(config, options...) }
 	}
 	client := must(create(clientv3.Config{
 		Endpoints: []string{"https://" + os.Getenv(node)},

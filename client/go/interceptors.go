@@ -4,6 +4,7 @@ import (
 	"context"
 	"io"
 	"strings"
+	"sync"
 
 	"github.com/golang/protobuf/proto" // It handles both etcd 3.5's gogo messages and later ones.
 	"go.etcd.io/etcd/api/v3/etcdserverpb"
@@ -17,10 +18,13 @@ const rangeStreamMethod = "/etcdserverpb.KV/RangeStream"
 
 func (s *Session) unary(ctx context.Context, method string, request, response any, conn *grpc.ClientConn,
 	invoke grpc.UnaryInvoker, options ...grpc.CallOption) error {
+	if ctx.Value(cacheCallKey{}) != nil {
+		return invoke(ctx, method, request, response, conn, options...)
+	}
 	if !isRead(request) {
 		err := invoke(ctx, method, request, response, conn, options...)
 		if err == nil && touchesKeys(method, response) {
-			s.observe(headerOf(response))
+			s.observe(headerOf(response)).observe(request, response)
 		}
 		return err
 	}
@@ -61,13 +65,16 @@ func (s *Session) unary(ctx context.Context, method string, request, response an
 	if stale != nil {
 		return stale
 	}
-	s.observe(headerOf(response))
+	s.observe(headerOf(response)).observe(request, response)
 	record(ctx, headerOf(response), trailer)
 	return nil
 }
 
 func (s *Session) stream(ctx context.Context, desc *grpc.StreamDesc, conn *grpc.ClientConn, method string,
 	open grpc.Streamer, options ...grpc.CallOption) (grpc.ClientStream, error) {
+	if ctx.Value(cacheCallKey{}) != nil {
+		return open(ctx, desc, conn, method, options...)
+	}
 	if method == watchMethod {
 		ctx, cancel := context.WithCancel(ctx)
 		stream, err := open(ctx, desc, conn, method, options...)
@@ -75,14 +82,14 @@ func (s *Session) stream(ctx context.Context, desc *grpc.StreamDesc, conn *grpc.
 			cancel()
 			return nil, err
 		}
-		return &watchStream{&observedStream{stream, s, method}, cancel}, nil
+		return &watchStream{&observedStream{ClientStream: stream, session: s, method: method}, cancel}, nil
 	}
 	if method != rangeStreamMethod {
 		stream, err := open(ctx, desc, conn, method, options...)
 		if err != nil {
 			return nil, err
 		}
-		return &observedStream{stream, s, method}, nil
+		return &observedStream{ClientStream: stream, session: s, method: method}, nil
 	}
 	strict, err := checkChoice(ctx)
 	if err != nil {
@@ -130,14 +137,44 @@ type observedStream struct {
 	grpc.ClientStream
 	session *Session
 	method  string
+
+	mutex sync.Mutex // One goroutine can send while another receives.
+	// sent is the last request, and creating has the watches whose creation is not yet answered.
+	sent     any
+	creating []*etcdserverpb.WatchCreateRequest
+}
+
+func (o *observedStream) SendMsg(request any) error {
+	o.mutex.Lock()
+	o.sent = request
+	if watch, _ := request.(*etcdserverpb.WatchRequest); watch.GetCreateRequest() != nil {
+		o.creating = append(o.creating, watch.GetCreateRequest())
+	}
+	o.mutex.Unlock()
+	return o.ClientStream.SendMsg(request)
 }
 
 func (o *observedStream) RecvMsg(response any) error {
 	err := o.ClientStream.RecvMsg(response)
 	if err == nil && touchesKeys(o.method, response) {
-		o.session.observe(headerOf(response))
+		o.raise(o.session.observe(headerOf(response)), response)
 	}
 	return err
+}
+
+func (o *observedStream) raise(floors floors, response any) {
+	o.mutex.Lock()
+	defer o.mutex.Unlock()
+	floors.observe(o.sent, response)
+	// A server answers creations in order. A cached read must reach a watch's start, as any read must.
+	if watch, _ := response.(*etcdserverpb.WatchResponse); watch.GetCreated() && len(o.creating) > 0 {
+		created, before := o.creating[0], watch.Header.GetRevision()
+		if created.StartRevision != 0 {
+			before = lesser(before, created.StartRevision-1)
+		}
+		floors.raise(keysOf(created), before)
+		o.creating = o.creating[1:]
+	}
 }
 
 // rangeStream checks the read of GetStream. Only its last message has the header, so a read that
@@ -157,7 +194,7 @@ func (r *rangeStream) SendMsg(request any) error {
 		request = withoutSerializable(request)
 	}
 	r.request = request
-	return r.ClientStream.SendMsg(request)
+	return r.observedStream.SendMsg(request)
 }
 
 // reopen sends the request again, with the session's current position.

@@ -21,8 +21,8 @@ const UnknownStaleness time.Duration = math.MaxInt64
 type Served struct {
 	// By is the hexadecimal ID of the node that had the data.
 	By string
-	// Consistency is "linearizable", "leased", "bounded" or "serializable". It is empty if the
-	// server did not say, as for etcd and for GetStream.
+	// Consistency is "linearizable", "leased", "bounded", "serializable" or "cache". It is empty if
+	// the server did not say, as for etcd and for GetStream.
 	Consistency string
 	// Staleness is an upper bound on the data's age. It includes the time spent serving the read.
 	Staleness time.Duration
@@ -41,7 +41,7 @@ type recorder struct {
 // come from this package. Goroutines can share both results.
 func Record(ctx context.Context) (context.Context, func() Served) {
 	r := &recorder{last: Served{Staleness: UnknownStaleness}}
-	r.parent, _ = ctx.Value(recorderKey{}).(*recorder)
+	r.parent = recorderOf(ctx)
 	return context.WithValue(ctx, recorderKey{}, r), func() Served {
 		r.mutex.Lock()
 		defer r.mutex.Unlock()
@@ -50,10 +50,21 @@ func Record(ctx context.Context) (context.Context, func() Served) {
 }
 
 func record(ctx context.Context, header *etcdserverpb.ResponseHeader, trailer metadata.MD) {
+	if r := recorderOf(ctx); r != nil {
+		r.set(parseServed(header, trailer))
+	}
+}
+
+// recorderOf returns nil if the context does not record.
+func recorderOf(ctx context.Context) *recorder {
 	r, _ := ctx.Value(recorderKey{}).(*recorder)
+	return r
+}
+
+func (r *recorder) set(served Served) {
 	for ; r != nil; r = r.parent {
 		r.mutex.Lock()
-		r.last = parseServed(header, trailer)
+		r.last = served
 		r.mutex.Unlock()
 	}
 }

@@ -15,9 +15,9 @@ import (
 	"google.golang.org/grpc/status"
 )
 
-// New is clientv3.New with a new Session.
-func New(config clientv3.Config) (*clientv3.Client, error) {
-	return new(Session).New(config)
+// New is clientv3.New with a new Session, and with options.
+func New(config clientv3.Config, options ...Option) (*clientv3.Client, error) {
+	return new(Session).New(config, options...)
 }
 
 // Session gives its clients read-your-writes and monotonic reads, at any consistency and endpoint.
@@ -38,6 +38,8 @@ type Session struct {
 	// Until then, other tracks the newer responses of another cluster. Only a read can tell whether
 	// that one is attached.
 	other position
+	// floors has an entry for each cache of the session's clients.
+	floors floors
 }
 
 // severalClusters stands in for the ID in Session.other.
@@ -47,8 +49,11 @@ var attachedPattern = regexp.MustCompile(
 	`cluster ([0-9a-f]{1,16}) is the attached etcd; continue the session with cluster ([0-9a-f]{1,16})`)
 
 // New is clientv3.New for a client that shares this session.
-func (s *Session) New(config clientv3.Config) (*clientv3.Client, error) {
+func (s *Session) New(config clientv3.Config, options ...Option) (*clientv3.Client, error) {
 	config.DialOptions = append(s.DialOptions(), config.DialOptions...)
+	if len(options) > 0 {
+		return newFastClient(s, config, options)
+	}
 	return clientv3.New(config)
 }
 
@@ -66,9 +71,11 @@ func WithoutSession(ctx context.Context) context.Context {
 	return context.WithValue(ctx, withoutSessionKey{}, true)
 }
 
+func ignoresSession(ctx context.Context) bool { return ctx.Value(withoutSessionKey{}) != nil }
+
 // minimum returns the oldest position that a read may return.
 func (s *Session) minimum(ctx context.Context) minimum {
-	if ctx.Value(withoutSessionKey{}) != nil {
+	if ignoresSession(ctx) {
 		return minimum{}
 	}
 	s.mutex.Lock()
@@ -76,7 +83,8 @@ func (s *Session) minimum(ctx context.Context) minimum {
 	return minimum{s.seen, s.etcd, s.other.revision > s.seen.revision}
 }
 
-func (s *Session) observe(header *etcdserverpb.ResponseHeader) {
+// observe advances the session. It returns the floors, for the caller to raise by the keys involved.
+func (s *Session) observe(header *etcdserverpb.ResponseHeader) floors {
 	cluster, revision := header.GetClusterId(), header.GetRevision()
 	s.mutex.Lock()
 	defer s.mutex.Unlock()
@@ -96,6 +104,16 @@ func (s *Session) observe(header *etcdserverpb.ResponseHeader) {
 			s.other.revision = revision
 		}
 	}
+	return s.floors
+}
+
+// sharesRevisions reports whether two clusters are the same, or the two that the session has moved between.
+func (s *Session) sharesRevisions(a, b uint64) bool {
+	if a == b {
+		return true
+	}
+	both := s.minimum(context.Background())
+	return both.etcd != 0 && both.accepts(a) && both.accepts(b)
 }
 
 // follow reports whether a read must be repeated, because its server has named the cluster that
@@ -145,10 +163,14 @@ func (p position) token() string {
 	return fmt.Sprintf("%x/%d", p.cluster, p.revision)
 }
 
+func (p minimum) accepts(cluster uint64) bool {
+	return p.cluster == 0 || cluster == p.cluster || (p.etcd != 0 && cluster == p.etcd)
+}
+
 // check fails as Coppice would have if a read's response is not at or after p. etcd needs this,
 // because it ignores coppice-min-revision.
 func (p minimum) check(header *etcdserverpb.ResponseHeader) error {
-	if p.cluster != 0 && header.GetClusterId() != p.cluster && (p.etcd == 0 || header.GetClusterId() != p.etcd) {
+	if !p.accepts(header.GetClusterId()) {
 		return status.Errorf(codes.FailedPrecondition,
 			"coppice: the session belongs to cluster %x, but cluster %x answered", p.cluster, header.GetClusterId())
 	}
