@@ -24,6 +24,7 @@ const writeOffAfter = 20 * time.Millisecond
 // arrive meanwhile gather in its next batch, which leaves when that call returns or is written off.
 // A full batch leaves at once. No read joins a batch that has left, so linearizability holds.
 type batcher struct {
+	ctx      context.Context // It ends with the client.
 	remote   etcdserverpb.KVClient
 	writeOff time.Duration
 
@@ -71,8 +72,9 @@ type batchedRead struct {
 	opRange etcdserverpb.RequestOp_RequestRange
 }
 
-func newBatcher(remote etcdserverpb.KVClient) *batcher {
-	return &batcher{remote: remote, writeOff: writeOffAfter, lanes: map[laneKey]*lane{}}
+func newBatcher(client context.Context, remote etcdserverpb.KVClient) *batcher {
+	ctx := context.WithValue(client, withoutSessionKey{}, nil) // That is each caller's choice.
+	return &batcher{ctx: ctx, remote: remote, writeOff: writeOffAfter, lanes: map[laneKey]*lane{}}
 }
 
 func (b *batcher) read(ctx context.Context, request *etcdserverpb.RangeRequest,
@@ -201,7 +203,7 @@ func (b *batcher) sendNext(held *lane) {
 
 func (b *batcher) send(leaving *batch) {
 	defer close(leaving.done)
-	ctx, cancel := context.WithCancel(metadata.NewOutgoingContext(context.Background(), leaving.metadata))
+	ctx, cancel := context.WithCancel(metadata.NewOutgoingContext(b.ctx, leaving.metadata))
 	defer cancel()
 	b.mutex.Lock()
 	leaving.cancel = cancel

@@ -100,7 +100,7 @@ func newFastClient(session *Session, config clientv3.Config, options []Option) (
 	}
 	kv.KVClient = clientv3.RetryKVClient(kv.client)
 	if settings.batching {
-		kv.batcher = newBatcher(kv.KVClient)
+		kv.batcher = newBatcher(kv.client.Ctx(), kv.KVClient)
 	}
 	for _, cache := range settings.caches {
 		kv.caches = append(kv.caches, startCache(kv.client, session, cache, settings.cacheLimit))
