@@ -18,6 +18,7 @@ import (
 
 	"coppice.example/coppice"
 	clientv3 "go.etcd.io/etcd/client/v3"
+	"google.golang.org/grpc"
 	"google.golang.org/grpc/metadata"
 )
 
@@ -55,11 +56,23 @@ func connect(arguments []string) *shell {
 	}
 	session, prefix := new(coppice.Session), arguments[1]
 	s := &shell{other: must(session.New(config)), changes: []object{}}
+	// The first list must not finish before the callback is there to hear of it.
+	subscribed := make(chan struct{})
+	defer close(subscribed)
+	config.DialOptions = []grpc.DialOption{grpc.WithChainStreamInterceptor(holdStreams(subscribed))}
 	s.client = must(session.New(config, coppice.WithCache(prefix, milliseconds(arguments[2])),
 		coppice.WithCacheLimit(number(arguments[3]))))
 	s.cache = coppice.CacheOf(s.client, prefix)
 	s.cache.OnChange(s.noteChange)
 	return s
+}
+
+func holdStreams(until chan struct{}) grpc.StreamClientInterceptor {
+	return func(ctx context.Context, desc *grpc.StreamDesc, conn *grpc.ClientConn, method string, open grpc.Streamer,
+		options ...grpc.CallOption) (grpc.ClientStream, error) {
+		<-until
+		return open(ctx, desc, conn, method, options...)
+	}
 }
 
 // answer turns a panic, which is how the commands fail, into an error.
