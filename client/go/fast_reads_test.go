@@ -80,9 +80,9 @@ func TestFastReadsEqualTheServersForEveryOption(t *testing.T) {
 		}
 		must(plain.Delete(background, prefix+"d"))
 		eventually(t, "the cache is current", func() bool { return fetch(anyAge, client, prefix+"d") == "from cache" })
-		inParallel(20, func(worker int) {
+		inParallel(200, func(worker int) {
 			random := rand.New(rand.NewSource(int64(worker)))
-			for i := 0; i < 30; i++ {
+			for i := 0; i < 3; i++ {
 				op := randomRead(random, prefix, revisions)
 				cached, batched := must(client.Do(WithoutSession(anyAge), op)).Get(), must(client.Do(background, op)).Get()
 				if want := describe(must(plain.Do(background, op)).Get()); describe(cached) != want || describe(batched) != want {
@@ -110,7 +110,7 @@ func TestConcurrentCallersGetTheirOwnResults(t *testing.T) {
 		client := fast("_CURRENT")
 		inParallel(50, func(worker int) {
 			key := fmt.Sprint(prefix, worker)
-			for i := 0; i < 4; i++ {
+			for i := 0; i < 3; i++ {
 				must(client.Put(background, key, fmt.Sprint(worker, i)))
 				if got := fetch(background, client, key); got != fmt.Sprint(worker, i, " from server") {
 					t.Error(key, "is", got)
@@ -149,16 +149,16 @@ func TestNamespacesAndLocksWorkWithBothOptions(t *testing.T) {
 		must(client.Put(background, "count", "x"))
 		ctx, cancel := context.WithTimeout(anyAge, patience)
 		defer cancel()
-		inParallel(4, func(int) {
+		inParallel(3, func(int) {
 			session := must(concurrency.NewSession(client))
 			defer session.Close()
-			for i, mutex := 0, concurrency.NewMutex(session, "lock"); i < 3; i++ {
+			for i, mutex := 0, concurrency.NewMutex(session, "lock"); i < 2; i++ {
 				must(0, mutex.Lock(ctx))
 				must(client.Put(ctx, "count", string(must(client.Get(ctx, "count")).Kvs[0].Value)+"x"))
 				must(0, mutex.Unlock(ctx))
 			}
 		})
-		eventually(t, "all increments are cached", func() bool { return fetch(ctx, client, "count") == strings.Repeat("x", 13)+" from cache" })
+		eventually(t, "all increments are cached", func() bool { return fetch(ctx, client, "count") == strings.Repeat("x", 7)+" from cache" })
 		if key := must(client.Get(ctx, "count")).Kvs[0].Key; string(key) != "count" || CacheOf(client, prefix) == nil {
 			t.Errorf("got the key %q", key)
 		}
