@@ -11,7 +11,9 @@ import weakref
 from concurrent.futures import ThreadPoolExecutor
 
 import coppice
+from coppice._scope import current_scope
 from coppice._session import Read
+from coppice._terms import terms_of
 
 SESSION = coppice.Session()
 RESPONSE = types.SimpleNamespace(header=types.SimpleNamespace(cluster_id=0xC1, member_id=1, revision=7))
@@ -24,8 +26,9 @@ IN_DOUBT = dict.fromkeys(BLOCKS, "") | dict.fromkeys(("leased", "linearizable", 
 
 def read():
     """Returns the consistencies that a range sends, or "no session"."""
-    request = types.SimpleNamespace(DESCRIPTOR=types.SimpleNamespace(name="RangeRequest"))
-    prepared = Read(SESSION, request, ())
+    request = types.SimpleNamespace(DESCRIPTOR=types.SimpleNamespace(name="RangeRequest"), serializable=False)
+    scope = current_scope()
+    prepared = Read(SESSION, request, terms_of((), scope.choice), scope)
     assert prepared.accept(RESPONSE, (("coppice-served-by", "1"),))
     words = [value for name, value in prepared.metadata if name == "coppice-consistency"]
     return " ".join(words + ["no session"] * (("coppice-min-revision", "0") in prepared.metadata))

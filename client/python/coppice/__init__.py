@@ -11,11 +11,13 @@ Outside any block, the listener's default applies. etcd serves all four consiste
 a read in serializable() that also passes serializable=True.
 """
 
-from ._attach import attach
+from ._attach import attach, cache_of
 from ._blocks import bounded, leased, linearizable, record, serializable, without_session
+from ._cache import Cache, CacheError, CacheStats
+from ._effects import Change
 from ._scope import Reads, Served
 from ._session import Session, SessionError
 from ._stamps import revision_at
 
-__all__ = ["Reads", "Served", "Session", "SessionError", "attach", "bounded", "leased", "linearizable", "record",
-           "revision_at", "serializable", "without_session"]
+__all__ = ["Cache", "CacheError", "CacheStats", "Change", "Reads", "Served", "Session", "SessionError", "attach",
+           "bounded", "cache_of", "leased", "linearizable", "record", "revision_at", "serializable", "without_session"]

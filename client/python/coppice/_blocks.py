@@ -1,23 +1,24 @@
 """The `with` blocks that choose a consistency and record how reads were served."""
 
 import contextlib
+import functools
 import math
 import warnings
 from datetime import timedelta
 
-from ._scope import CONSISTENCY, LINEARIZABLE, MAX_STALENESS, SERIALIZABLE, Reads, block
+from ._scope import CONSISTENCY, LINEARIZABLE, MAX_STALENESS, SERIALIZABLE, Block, Metadata, Reads
 
 UNLIKELY_SECONDS = 100  # a plain number from here on was probably meant as milliseconds
 
 
 def linearizable() -> contextlib.AbstractContextManager[Reads]:
     """Reads see every write acknowledged before they began."""
-    return block(LINEARIZABLE)
+    return Block(LINEARIZABLE)
 
 
 def leased() -> contextlib.AbstractContextManager[Reads]:
     """Reads see the same keys and values as linearizable ones, and under a marked prefix without asking the leader."""
-    return block(((CONSISTENCY, "leased"),))
+    return Block(((CONSISTENCY, "leased"),))
 
 
 def bounded(max_staleness: float | timedelta) -> contextlib.AbstractContextManager[Reads]:
@@ -28,19 +29,24 @@ def bounded(max_staleness: float | timedelta) -> contextlib.AbstractContextManag
     if seconds >= UNLIKELY_SECONDS and not isinstance(max_staleness, timedelta):
         warnings.warn(f"bounded({seconds}) means {seconds} seconds; write {seconds / 1000} for milliseconds, "
                       f"or timedelta(seconds={seconds}) if you mean it", stacklevel=2)
-    return block(((CONSISTENCY, "bounded"), (MAX_STALENESS, f"{round(seconds * 1e6)}us")))
+    return Block(_bounded_choice(seconds))
+
+
+@functools.lru_cache(maxsize=64)
+def _bounded_choice(seconds: float) -> Metadata:
+    return (CONSISTENCY, "bounded"), (MAX_STALENESS, f"{round(seconds * 1e6)}us")
 
 
 def serializable() -> contextlib.AbstractContextManager[Reads]:
     """Reads accept data of any age that satisfies the session."""
-    return block(SERIALIZABLE)
+    return Block(SERIALIZABLE)
 
 
 def record() -> contextlib.AbstractContextManager[Reads]:
     """Only records how reads are served, and leaves their consistency as it is."""
-    return block()
+    return Block()
 
 
 def without_session() -> contextlib.AbstractContextManager[Reads]:
     """Reads do not wait for the session's revision, so they can miss own writes. They still advance the session."""
-    return block(in_session=False)
+    return Block(in_session=False)

@@ -14,6 +14,7 @@ from typing import Any
 _ENTER_METHODS = frozenset({"__enter__", "__aenter__"})
 _ENTER_CALLS = _ENTER_METHODS | {"enter_context", "enter_async_context"}
 _WITH_METHODS = _ENTER_METHODS | {"__exit__", "__aexit__"}
+_GENERATOR_FLAGS = inspect.CO_GENERATOR | inspect.CO_ASYNC_GENERATOR
 _FIXTURE_RUNNERS = frozenset({"_pytest.fixtures", "pytest_asyncio.plugin"})
 
 
@@ -36,9 +37,12 @@ def stack(frame: FrameType | None) -> Iterator[FrameType]:
 def find_holder(entering: FrameType) -> FrameType | None:
     """Returns the generator that may yield before the block ends, or None.
 
-    `entering` is the frame of a @contextmanager function that is being entered.
+    `entering` is the frame that enters the block.
     """
-    outlives = True  # The block may stay open after the current frame has returned or yielded.
+    code = entering.f_code
+    if not code.co_flags & _GENERATOR_FLAGS and _ENTER_CALLS.isdisjoint(code.co_names):
+        return None  # The loop would stop at its first frame.
+    outlives = False  # The block may stay open after the current frame has returned or yielded.
     for frame in stack(entering):
         code = frame.f_code
         outlives = outlives or not _ENTER_CALLS.isdisjoint(code.co_names)
@@ -57,7 +61,7 @@ def find_holder(entering: FrameType) -> FrameType | None:
 def _is_generator(code: CodeType) -> bool:
     if code.co_name in ("__await__", "<genexpr>") or code.co_flags & inspect.CO_ITERABLE_COROUTINE:
         return False
-    return bool(code.co_flags & (inspect.CO_GENERATOR | inspect.CO_ASYNC_GENERATOR))
+    return bool(code.co_flags & _GENERATOR_FLAGS)
 
 
 def _is_wrapper(generator: FrameType) -> bool:

@@ -11,7 +11,6 @@ import dataclasses
 import sys
 import threading
 import weakref
-from collections.abc import Iterator
 from types import FrameType
 
 from ._generators import current_task, find_holder, stack
@@ -30,7 +29,7 @@ class Served:
     """Served describes how a read was served."""
 
     by: str  # the hexadecimal ID of the node that had the data
-    consistency: str | None  # None for etcd
+    consistency: str | None  # None for etcd, and "cache" for a read from memory
     staleness: float  # an upper bound on the data's age in seconds; math.inf if the server reported none
 
 
@@ -41,13 +40,17 @@ class Reads:
     served: Served | None = None  # None until one has succeeded
 
 
-@dataclasses.dataclass(frozen=True)
+@dataclasses.dataclass(slots=True)
 class Scope:
-    """Scope is the effect of one block, or the combined effect of nested ones."""
+    """Scope is the effect of one block, or the combined effect of nested ones. Nothing changes it."""
 
     choice: Metadata = ()
     in_session: bool = True
     recorders: tuple[Reads, ...] = ()
+
+    def record(self, served: Served) -> None:
+        for reads in self.recorders:
+            reads.served = served
 
     def nest(self, inner: "Scope") -> "Scope":
         return Scope(inner.choice or self.choice, inner.in_session and self.in_session,
@@ -62,7 +65,7 @@ class Scope:
         return dataclasses.replace(self, choice=both)
 
 
-@dataclasses.dataclass(eq=False)
+@dataclasses.dataclass(eq=False, slots=True)
 class _Entry:
     """_Entry is one execution of a block."""
 
@@ -74,6 +77,7 @@ class _Entry:
 
 
 _ENTRIES = contextvars.ContextVar[tuple[_Entry, ...]]("coppice", default=())
+_NO_BLOCK = Scope()
 _BY_GENERATOR: dict[FrameType, tuple[_Entry, ...]] = {}
 
 
@@ -88,9 +92,15 @@ def _of_running_generators() -> tuple[_Entry, ...]:
 
 
 def current_scope() -> Scope:
+    entries = _ENTRIES.get()
+    if not _BY_GENERATOR:  # Most reads are in one ordinary block, or in none.
+        if not entries:
+            return _NO_BLOCK
+        if len(entries) == 1 and not entries[0].leaks and not entries[0].within:
+            return entries[0].scope
     running = _of_running_generators()
-    scope, applied = Scope(), set()
-    for entry in _ENTRIES.get():
+    scope, applied = _NO_BLOCK, set()
+    for entry in entries:
         if not entry.leaks:
             for each in (*entry.within, entry):
                 scope = scope if each in applied else scope.nest(each.scope)
@@ -104,27 +114,35 @@ def current_scope() -> Scope:
     return scope
 
 
-@contextlib.contextmanager
-def block(choice: Metadata = (), in_session: bool = True) -> Iterator[Reads]:
-    reads = Reads()
-    entry, token = _enter(Scope(choice, in_session, (reads,)))
-    try:
-        yield reads
-    finally:
-        _leave(entry, token)
+class Block(contextlib.ContextDecorator):
+    """Block applies a choice for one `with`, or for each call of a function that it decorates."""
 
+    _entry: _Entry | None = None
 
-def _enter(scope: Scope) -> tuple[_Entry, contextvars.Token[tuple[_Entry, ...]]]:
-    generator = find_holder(sys._getframe(1))
-    home = _home()
-    entry = _Entry(scope, weakref.ref(home), generator, leaks=bool(generator))
-    if generator:
-        _BY_GENERATOR[generator] = (*_BY_GENERATOR.get(generator, ()), entry)
-    else:
-        entry.within = _of_running_generators()
-    # Blocks that ended in another context could not remove themselves from this one.
-    kept = [each for each in _ENTRIES.get() if not each.leaks or each.generator or each.home() is not home]
-    return entry, _ENTRIES.set((*kept, entry))
+    def __init__(self, choice: Metadata = (), in_session: bool = True) -> None:
+        self._choice, self._in_session = choice, in_session
+
+    def _recreate_cm(self) -> "Block":
+        return Block(self._choice, self._in_session)
+
+    def __enter__(self) -> Reads:
+        if self._entry:
+            raise RuntimeError("a block can be entered only once; call its function again")
+        reads, generator, home = Reads(), find_holder(sys._getframe(1)), _home()
+        entry = self._entry = _Entry(Scope(self._choice, self._in_session, (reads,)), weakref.ref(home), generator,
+                                     generator is not None)
+        if generator:
+            _BY_GENERATOR[generator] = (*_BY_GENERATOR.get(generator, ()), entry)
+        elif _BY_GENERATOR:
+            entry.within = _of_running_generators()
+        if kept := _ENTRIES.get():  # Blocks that ended in another context could not remove themselves from this one.
+            kept = tuple(each for each in kept if not each.leaks or each.generator or each.home() is not home)
+        self._token = _ENTRIES.set(kept + (entry,))
+        return reads
+
+    def __exit__(self, *error: object) -> None:
+        assert self._entry
+        _leave(self._entry, self._token)
 
 
 def _leave(entry: _Entry, token: contextvars.Token[tuple[_Entry, ...]]) -> None:
@@ -133,9 +151,11 @@ def _leave(entry: _Entry, token: contextvars.Token[tuple[_Entry, ...]]) -> None:
         entry.generator = None
         if others := tuple(each for each in _BY_GENERATOR.pop(generator, ()) if each is not entry):
             _BY_GENERATOR[generator] = others
-    remaining = tuple(each for each in _ENTRIES.get() if each is not entry)
+    entries = _ENTRIES.get()
+    remaining = () if entries == (entry,) else tuple(each for each in entries if each is not entry)
     try:
         _ENTRIES.reset(token)
     except ValueError:  # The block began in another context, which keeps it.
         entry.leaks = True
-    _ENTRIES.set(remaining)
+    if _ENTRIES.get() != remaining:
+        _ENTRIES.set(remaining)

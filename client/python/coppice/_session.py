@@ -1,12 +1,15 @@
 """The session, and the decisions about one read. Nothing here does I/O or depends on a client library."""
 
 import copy
-import math
 import re
 import threading
+from collections.abc import Iterable
 from typing import Any
 
-from ._scope import CONSISTENCY, MAX_STALENESS, Metadata, Served, current_scope
+from ._floors import EVERY_KEY, Floor, Seen, seen_in, seen_in_watch
+from ._ranges import Prefix
+from ._scope import Metadata, Scope, Served
+from ._terms import MIN_REVISION, Terms, seconds
 
 _ATTACHED = re.compile(r"cluster ([0-9a-f]+) is the attached etcd; continue the session with cluster ([0-9a-f]+)")
 _SEVERAL = -1  # in place of a cluster ID
@@ -33,6 +36,7 @@ class Session:
         # Until then, the newer responses of another cluster. Only a read can tell whether that one is attached.
         self._other_cluster = 0
         self._other_revision = 0
+        self._floors: tuple[Floor, ...] = ()  # of its clients' caches
 
     def position(self) -> tuple[int, int]:
         """Returns the cluster ID and the highest revision seen. Both are 0 before the first response."""
@@ -40,8 +44,53 @@ class Session:
             return self._cluster, self._revision
 
     def observe(self, response: Any) -> Any:
-        """Advances the session to a response's header, and returns the response."""
-        cluster, revision = response.header.cluster_id, response.header.revision
+        """Advances the session and all its caches to a response's header, and returns the response."""
+        self._advance(response.header.cluster_id, response.header.revision)
+        self._raise_floors([(*EVERY_KEY, response.header.revision)])
+        return response
+
+    def _observe_call(self, request: Any, response: Any) -> None:
+        header = response.header
+        self._advance(header.cluster_id, header.revision)
+        if self._floors:
+            self._raise_floors(seen_in(request, response, header.revision))
+
+    def _observe_watch(self, response: Any, created: Any) -> None:
+        # A read after a watch's creation must reach its start, or a change could fall between them.
+        if response.events or response.created or response.compact_revision:
+            self._advance(response.header.cluster_id, response.header.revision)
+            if self._floors:
+                self._raise_floors(seen_in_watch(response, created))
+
+    def _observe_cache(self, prefix: Prefix, cluster: int, last_change: int) -> None:
+        self._advance(cluster, last_change)
+        self._raise_floors([(prefix.key, prefix.end, last_change)])
+
+    def _add_floor(self, floor: Floor) -> None:
+        with self._lock:
+            floor.revision = max(self._revision, self._other_revision)
+            self._floors += (floor,)
+
+    def _remove_floor(self, floor: Floor) -> None:
+        with self._lock:
+            self._floors = tuple(each for each in self._floors if each is not floor)
+
+    def _raise_floors(self, seen: Iterable[Seen]) -> None:
+        """Responses of any cluster count, because that one may turn out to be attached."""
+        raised = set()
+        with self._lock:
+            for key, end, revision in seen:
+                for floor in self._floors:
+                    if revision > floor.revision and floor.prefix.overlaps(key, end):
+                        floor.revision = revision
+                        raised.add(floor)
+        for floor in raised:
+            if floor.revision > floor.held:
+                floor.wake()
+
+    def _advance(self, cluster: int, revision: int) -> None:
+        if cluster == self._cluster and revision <= self._revision:
+            return
         with self._lock:
             self._cluster = self._cluster or cluster
             if self._accepts(cluster):
@@ -49,13 +98,18 @@ class Session:
             elif cluster and not self._etcd and revision > self._revision:
                 self._other_cluster = cluster if self._other_cluster in (0, cluster) else _SEVERAL
                 self._other_revision = max(self._other_revision, revision)
-        return response
+
+    def _admits(self, cluster: int) -> bool:
+        """Whether a read of the session may come from that cluster."""
+        return cluster == self._cluster or not self._cluster or self._accepts(cluster)
 
     def _accepts(self, cluster: int) -> bool:
         return cluster == self._cluster or 0 != cluster == self._etcd
 
     def _may_be_behind(self) -> bool:
         """Whether the session's revision may lack writes that went through an attached Coppice."""
+        if not self._other_revision:
+            return False
         with self._lock:
             return not self._etcd and self._other_revision > self._revision
 
@@ -69,12 +123,25 @@ class Session:
             return (self._etcd, self._cluster) == (etcd, coppice)
 
 
-def touches_keys(response: Any) -> bool:
-    """Whether a response of a wrapped method reads or changes keys, and so advances the session."""
-    if response.DESCRIPTOR.name == "WatchResponse":
-        # A read after a watch's creation must reach its start, or a change could fall between them.
-        return bool(response.events or response.created or response.compact_revision)
-    return bool(response.DESCRIPTOR.name != "LeaseTimeToLiveResponse" or response.keys)
+class Write:
+    """Write observes one call that is not a range or a read-only transaction. Create it before the call leaves."""
+
+    def __init__(self, session: Session, request: Any) -> None:
+        self._session, self._request = session, request
+        self._held = [(floor, floor.held) for floor in session._floors]
+
+    def accept(self, response: Any) -> Any:
+        kind = self._request.DESCRIPTOR.name
+        if kind != "LeaseTimeToLiveRequest":
+            # A recreated cluster counts its revisions again, so a floor alone would let a cache miss this write.
+            for floor, held in self._held:
+                if held and response.header.revision < held + (kind == "PutRequest"):
+                    floor.lost = True
+                    floor.wake()
+        elif not response.keys:
+            return response
+        self._session._observe_call(self._request, response)
+        return response
 
 
 def ranges_of(request: Any) -> list[Any] | None:
@@ -93,43 +160,31 @@ def ranges_of(request: Any) -> list[Any] | None:
     return ranges
 
 
-def _values(metadata: Metadata, key: str) -> list[str]:
-    """Returns the list that a server reads from both spellings of a key."""
-    return [word for name, value in metadata if name.replace("_", "-") == key
-            for word in value.replace(",", " ").split()]
-
-
-def _seconds(staleness: str) -> float:
-    found = re.fullmatch(r"(\d+)(us|ms)", staleness)
-    return int(found[1]) / (1e6 if found[2] == "us" else 1e3) if found else math.inf
+def served_of(response: Any, trailers: Metadata) -> Served:
+    said = dict(trailers)
+    return Served(said.get("coppice-served-by") or f"{response.header.member_id:x}",
+                  said.get("coppice-served-consistency"), seconds(said.get("coppice-staleness", "")))
 
 
 class Read:
     """Read prepares one read and checks its response. Send `request` with `metadata` until accept() returns True."""
 
-    def __init__(self, session: Session, request: Any, metadata: Metadata) -> None:
-        self._session, self._scope = session, current_scope()
-        if self._scope.choice:  # It replaces the client's own, and keeps the rest, such as the login token.
-            kept = [pair for pair in metadata if pair[0].replace("_", "-") not in (CONSISTENCY, MAX_STALENESS)]
-            metadata = (*kept, *self._scope.choice)
-        consistencies = set(_values(metadata, CONSISTENCY))
-        if "bounded" in consistencies and not _values(metadata, MAX_STALENESS):
-            # Beside the minimum revision, a server would accept this and serve data of any age.
-            raise ValueError("a bounded read needs a maximum staleness; use coppice.bounded()")
-        self._given = metadata
-        may_be_behind = self._scope.in_session and session._may_be_behind()
+    def __init__(self, session: Session, request: Any, terms: Terms, scope: Scope) -> None:
+        self._session, self._scope, self._given = session, scope, terms.metadata
+        self.request = self._original = request  # It is copied before any change.
+        strict = terms.strict or scope.in_session and session._may_be_behind()
         self._take_position()
-        self.request = copy.deepcopy(request)
-        self._strict = bool(consistencies - {"serializable"}) or may_be_behind
         self._repeated = self._padded = False
-        if self._strict:
+        self._may_be_weak = strict and self._only_compares()
+        self.needs_trailers = bool(scope.recorders) or self._may_be_weak
+        if strict:
             self._clear_serializable()
 
     def _take_position(self) -> None:
         self._cluster, self._revision = self._session.position() if self._scope.in_session else (0, 0)
         # A minimum of 0 asks only for the trailers.
         minimum = f"{self._cluster:x}/{self._revision}" if self._cluster else "0"
-        self.metadata = (*self._given, ("coppice-min-revision", minimum))
+        self.metadata = (*self._given, (MIN_REVISION, minimum))
 
     def follow(self, error: Any) -> bool:
         """Returns True, at most once, if gRPC's error has moved the session, and the read must be repeated."""
@@ -141,12 +196,12 @@ class Read:
 
     def accept(self, response: Any, trailers: Metadata) -> bool:
         """Returns False, at most once, if the read must be repeated. Raises SessionError if that cannot help."""
-        header, said = response.header, dict(trailers)
+        header = response.header
         if self._cluster and not self._session._accepts(header.cluster_id):
             raise SessionError(f"the session belongs to cluster {self._cluster:x}, "
                                f"but cluster {header.cluster_id:x} answered")
         behind = header.revision < self._revision
-        too_weak = self._strict and "coppice-served-by" not in said and self._only_compares()
+        too_weak = self._may_be_weak and "coppice-served-by" not in dict(trailers)
         if (behind or too_weak) and not self._repeated:
             self._repeat_linearizably()
             return False
@@ -155,11 +210,9 @@ class Read:
                                f"but the server answered at revision {header.revision}")
         if self._padded:
             del response.responses[:]
-        self._session.observe(response)
-        served = Served(said.get("coppice-served-by", f"{header.member_id:x}"), said.get("coppice-served-consistency"),
-                        _seconds(said.get("coppice-staleness", "")))
-        for reads in self._scope.recorders:
-            reads.served = served
+        self._session._observe_call(self._original, response)
+        if self._scope.recorders:
+            self._scope.record(served_of(response, trailers))
         return True
 
     def _only_compares(self) -> bool:
@@ -169,6 +222,12 @@ class Read:
 
     def _clear_serializable(self) -> None:
         for each in ranges_of(self.request) or ():
+            if each.serializable:
+                break
+        else:
+            return
+        self.request = copy.deepcopy(self.request)
+        for each in ranges_of(self.request) or ():
             each.serializable = False
 
     def _repeat_linearizably(self) -> None:
@@ -176,6 +235,6 @@ class Read:
         self._repeated = True
         self._clear_serializable()
         if self._only_compares():
-            self._padded = True
+            self._padded, self.request = True, copy.deepcopy(self.request)
             count = self.request.failure.add().request_range
             count.key, count.count_only = self.request.compare[0].key, True

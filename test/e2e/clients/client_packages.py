@@ -195,7 +195,7 @@ def go_program_installs_from_a_checkout(rig, folder):
     (folder / "main.go").write_text(README_PROGRAM.format(*Page("README.md").code("go")))
     with harness.coppice(1, 0, 2) as cluster:
         output = rig.run(folder, f"go run . {cluster.node('p1').client} {cluster.node('p2').client}")
-    assert re.fullmatch(r"green [0-9a-f]+ \S+s\n", output), output
+    assert re.fullmatch(r"green (cache|bounded) \S+s\n", output), output
 
 
 def go_program_installs_from_git(rig, folder):

@@ -1,0 +1,89 @@
+"""The keys that a cache holds, and a server's answer to a range over them."""
+
+import bisect
+import operator
+from typing import Any
+
+_OVERHEAD_BYTES = 128  # of a key's Python objects and its entries in the index
+_SORT_FIELDS = dict(enumerate(("key", "version", "create_revision", "mod_revision", "value")))  # by SortTarget
+
+
+class Contents:
+    """Contents holds each key as a serialized RangeResponse.
+
+    Parsing concatenated messages merges them, which gives every caller a copy. A parsed key would also keep the whole
+    response in which it arrived in memory.
+    """
+
+    def __init__(self, rpc: Any) -> None:
+        self._response = rpc.RangeResponse
+        self._one = rpc.RangeResponse(count=1).SerializeToString()
+        self._entries: dict[bytes, bytes] = {}
+        self._keys: list[bytes] = []  # sorted
+        self.bytes = 0
+
+    def put(self, kv: Any) -> None:
+        key, entry = kv.key, self._response(kvs=[kv]).SerializeToString()
+        if old := self._entries.get(key):
+            self.bytes -= len(old)
+        else:
+            bisect.insort(self._keys, key)
+            self.bytes += len(key) + _OVERHEAD_BYTES
+        self._entries[key] = entry
+        self.bytes += len(entry)
+
+    def delete(self, key: bytes) -> None:
+        if old := self._entries.pop(key, None):
+            del self._keys[bisect.bisect_left(self._keys, key)]
+            self.bytes -= len(old) + len(key) + _OVERHEAD_BYTES
+
+    def answer(self, request: Any, header: bytes) -> Any:
+        """Returns the response to a range, or None if a server must answer. `header` is a serialized response."""
+        if len(request.ListFields()) == 1 + request.serializable:  # It has a key and no options.
+            entry = self._entries.get(request.key)
+            return self._response.FromString(header + entry + self._one if entry else header)
+        if not _is_portable(request):
+            return None
+        first = bisect.bisect_left(self._keys, request.key)
+        end = request.range_end or request.key + b"\0"
+        last = len(self._keys) if end == b"\0" else bisect.bisect_left(self._keys, end)
+        response = self._response.FromString(header)
+        response.count = last - first
+        if not request.count_only:
+            self._fill(response, request, first, last)
+        return response
+
+    def _fill(self, response: Any, request: Any, first: int, last: int) -> None:
+        selects = (request.sort_target or request.sort_order == request.DESCEND or request.min_mod_revision
+                   or request.max_mod_revision or request.min_create_revision or request.max_create_revision)
+        if request.limit and not selects:
+            last = min(last, first + request.limit + 1)
+        entries = b"".join([self._entries[key] for key in self._keys[first:last]])
+        if selects:
+            kvs = [kv for kv in self._response.FromString(entries).kvs if _passes(request, kv)]
+            kvs.sort(key=operator.attrgetter(_SORT_FIELDS[request.sort_target]),
+                     reverse=request.sort_order == request.DESCEND)
+            response.kvs.extend(kvs)
+        else:
+            response.MergeFromString(entries)
+        if 0 < request.limit < len(response.kvs):
+            response.more = True
+            del response.kvs[request.limit:]
+        if request.keys_only:
+            for kv in response.kvs:
+                kv.ClearField("value")
+
+
+def _is_portable(request: Any) -> bool:
+    """Whether the options are valid, and have a meaning that does not depend on the server."""
+    if request.revision or request.limit < 0 or request.sort_target not in _SORT_FIELDS:
+        return False
+    if request.sort_order == request.NONE:
+        return not (request.limit and request.sort_target)  # Servers apply such a limit before they sort.
+    return request.sort_order in (request.ASCEND, request.DESCEND)
+
+
+def _passes(request: Any, kv: Any) -> bool:
+    return all((not low or low <= revision) and (not high or revision <= high) for low, revision, high in (
+        (request.min_mod_revision, kv.mod_revision, request.max_mod_revision),
+        (request.min_create_revision, kv.create_revision, request.max_create_revision)))
