@@ -59,12 +59,13 @@ def as_root(*words):
 
 
 class Case(unittest.IsolatedAsyncioTestCase):
-    def connect(self, node, session=None, password=PASSWORD, user=USER):
+    def connect(self, node, session=None, password=PASSWORD, user=USER, **options):
         host, port = os.environ[node].split(":")
         if AETCD:
-            client = coppice.attach(library.Client(host, int(port), user, password, timeout=30), session, tls=TLS)
+            client = coppice.attach(library.Client(host, int(port), user, password, timeout=30), session, tls=TLS,
+                                    **options)
         else:
-            client = coppice.attach(library.client(host, port, CA, KEY, CERT, 30, user, password), session)
+            client = coppice.attach(library.client(host, port, CA, KEY, CERT, 30, user, password), session, **options)
         self.addAsyncCleanup(self.close, client)
         return client
 
@@ -280,8 +281,12 @@ class OnCoppice(Sessions, Case):
         self.assertRaisesRegex(ValueError, "(?i)tls", coppice.attach, connected, tls=TLS)
 
 
-if __name__ == "__main__":
+def main():
     logging.getLogger("asyncio").setLevel(logging.ERROR)  # it warns of every blocking call of etcd3
     passed = unittest.main(exit=False).result.wasSuccessful()
     sys.stderr.flush()
     os._exit(not passed)  # grpcio's daemon threads can crash the interpreter while it is being torn down
+
+
+if __name__ == "__main__":
+    main()

@@ -2,6 +2,7 @@
 
 import itertools
 import math
+import operator
 import random
 from typing import Any
 
@@ -201,7 +202,7 @@ class Core:
                 contents.put(event.kv)
         if not self._fits(now, contents.bytes):
             return
-        for self.last_change, group in itertools.groupby(events, lambda event: event.kv.mod_revision):
+        for self.last_change, group in itertools.groupby(events, operator.attrgetter("kv.mod_revision")):
             self._effects.append(Change(self.last_change, tuple(group), False))
         # At etcd, the header of events can be ahead of a watch that is catching up.
         revision = self.last_change if response.events else response.header.revision

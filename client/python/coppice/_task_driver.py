@@ -5,7 +5,7 @@ import contextlib
 import contextvars
 import inspect
 import time
-from collections.abc import AsyncIterator, Callable
+from collections.abc import Callable
 from typing import Any
 
 from ._cache import LOG, Cache, Input
@@ -17,6 +17,12 @@ from ._send import time_left
 def _resolve(future: "asyncio.Future[None]") -> None:
     if not future.done():
         future.set_result(None)
+
+
+async def _write(stream: Any, outbox: "asyncio.Queue[Any]") -> None:
+    with contextlib.suppress(Exception):  # The stream's reader reports why it has ended.
+        while True:
+            await stream.write(await outbox.get())
 
 
 class TaskDriver:
@@ -34,6 +40,8 @@ class TaskDriver:
         self._cache._start()
         # The callbacks must not inherit the blocks of the task that happens to connect.
         self._main = contextvars.Context().run(lambda: asyncio.create_task(self._run()))
+        # If something else ends the task, nothing would update the contents again.
+        self._main.add_done_callback(lambda task: task is self._main and self.stop())
 
     def stop(self) -> "list[asyncio.Task[None]]":
         """Returns the tasks that are ending."""
@@ -140,16 +148,11 @@ class TaskDriver:
         await self._inbox.put(outcome)
 
     async def _follow(self, effect: Open, outbox: "asyncio.Queue[Any]") -> None:
-        async def requests() -> AsyncIterator[Any]:
-            if writer := asyncio.current_task():  # gRPC would leave its task waiting here after the stream's end.
-                self._own(writer)
-            while True:
-                yield await outbox.get()
-
         stream = None
         try:
-            metadata = self._cache._metadata(self._client.metadata, effect.metadata)
-            stream = self._watch.Watch(requests(), metadata=metadata)
+            # With an iterator of requests, gRPC would start a task that outlives the stream.
+            stream = self._watch.Watch(metadata=self._cache._metadata(self._client.metadata, effect.metadata))
+            self._own(asyncio.create_task(_write(stream, outbox)))
             history = history_in(await stream.initial_metadata())
             async for response in stream:
                 await self._inbox.put(received(effect, response, history))

@@ -21,6 +21,7 @@ from support.docs_pages import ROOT, Page
 
 MANUAL = Page("docs/using/clients.md")
 PYTHON_TESTS = ROOT / "test/clients/python_package.py"
+FAST_READ_TESTS = ROOT / "test/clients/python_fast_reads.py"
 ATTACHED_TESTS = ROOT / "test/clients/python_attached.py"
 # The module has the soak client's versions, so with these settings the two share Go's build cache.
 GO_SETTINGS = {"CGO_ENABLED": "0", "GOFLAGS": "-buildvcs=false", "GOTOOLCHAIN": "local"}
@@ -100,6 +101,19 @@ def python_package_passes_its_tests(rig):
 
 def python_blocks_apply_to_the_right_reads(rig):
     rig.run(ROOT, "/usr/bin/python3 test/clients/python_blocks.py", PYTHONPATH=str(ROOT / "client/python"))
+
+
+def python_batches_and_caches_decide_rightly(rig):
+    rig.run(ROOT, model_tests("/usr/bin/python3", "etcd3"), PYTHONPATH=str(ROOT / "client/python"))
+
+
+def python_caches_answer_as_the_servers_do(rig):
+    rig.run(ROOT, f"/usr/bin/python3 {FAST_READ_TESTS} etcd3", PYTHONPATH=str(ROOT / "client/python"))
+
+
+def model_tests(python, library):
+    """Returns the script for the tests that need the library's messages, but no server."""
+    return "\n".join(f"{python} {ROOT}/test/clients/python_{name}.py {library}" for name in ("batches", "proofs"))
 
 
 @contextlib.contextmanager
@@ -241,7 +255,7 @@ def python_program_installs_from_a_checkout(rig, folder):
     (folder / "unshared.py").write_text(unshared)
     outputs = (run("python3 unshared.py " + " ".join(rig.proxies)) for _ in range(10))
     assert any("3 serializable" not in output for output in outputs), "the second proxy does not lag"
-    run(f"python3 {PYTHON_TESTS} aetcd")
+    run(f"python3 {PYTHON_TESTS} aetcd\npython3 {FAST_READ_TESTS} aetcd\n{model_tests('python3', 'aetcd')}")
     with attached_clusters() as (_, _, variables):
         rig.run(folder, f"venv/bin/python3 {ATTACHED_TESTS} aetcd", **variables)
     # The installed package's types must reach its users.
@@ -255,7 +269,7 @@ def python_program_installs_from_git(rig, folder):
 
 def python_package_passes_its_tests_with_etcd3_from_pip(rig, folder):
     run = in_new_venv(rig, folder, replaced(snippet("sh", "$COPPICE/client/python"), "[aetcd]", "[etcd3]"))
-    run(f"python3 {PYTHON_TESTS} etcd3")
+    run(f"python3 {PYTHON_TESTS} etcd3\npython3 {FAST_READ_TESTS} etcd3\n{model_tests('python3', 'etcd3')}")
 
 
 def node_recipe_leaves_plain_reads_alone(rig, folder):
@@ -288,7 +302,8 @@ def main():
                           go_package_passes_its_tests_with_newer_clients), rig, through=in_an_empty_folder)
         else:
             results.each((go_package_passes_its_tests, python_package_passes_its_tests,
-                          python_blocks_apply_to_the_right_reads, sessions_move_from_etcd_to_an_attached_cluster,
+                          python_blocks_apply_to_the_right_reads, python_batches_and_caches_decide_rightly,
+                          python_caches_answer_as_the_servers_do, sessions_move_from_etcd_to_an_attached_cluster,
                           coppicectl_enforces_the_minimum_revision_at_etcd), rig)
     return results.close()
 
