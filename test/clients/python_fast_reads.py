@@ -55,7 +55,8 @@ class Case(python_package.Case):
     async def cached(self, **options):
         client = self.connect(self.node, cache={self.prefix: 0.5}, **options)
         self.cache = coppice.cache_of(client, self.prefix)
-        self.addCleanup(self.cache._driver.stop)
+        if not AETCD:  # Its client stays open, because etcd3's watch thread would raise.
+            self.addCleanup(self.cache._driver.stop)
         await done(self.cache.wait(30))
         return client
 

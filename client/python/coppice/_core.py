@@ -240,8 +240,10 @@ class Core:
 
     def _fail(self, now: float, subject: str, failure: Failure) -> None:
         reason = f"{subject} failed: {failure.message}"
-        if failure.code in _DENIED | _REPLACED:
-            self.discard(now, reason, refused=failure.code in _DENIED)
+        # After its user is deleted, a stream ends as UNAVAILABLE.
+        denied = failure.code in _DENIED or "invalid auth token" in failure.message
+        if denied or failure.code in _REPLACED:
+            self.discard(now, reason, refused=denied)
         else:
             self._retry(now, reason)
 
