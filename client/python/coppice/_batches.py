@@ -6,7 +6,7 @@ import time
 from typing import Any
 
 from ._batch_sizes import BatchSizes
-from ._ranges import decides_ownership
+from ._ranges import is_lock_key
 from ._scope import Reads, Scope
 from ._send import send_async, time_left
 from ._session import Read, Session
@@ -87,8 +87,8 @@ class Batcher:
     @staticmethod
     def takes(request: Any, terms: Terms) -> bool:
         """A transaction would lose a read lease, or become linearizable for a lock. An old revision can fail it."""
-        return bool(request.key) and not (terms.leased or request.range_end or request.revision
-                                          or decides_ownership(request))
+        key = request.key
+        return bool(key) and not (terms.leased or request.range_end or request.revision or is_lock_key(key))
 
     async def read(self, request: Any, terms: Terms, scope: Scope, timeout: float | None) -> Any:
         key, now = (terms, request.serializable, scope.in_session), time.monotonic()

@@ -14,7 +14,7 @@ from typing import Any, Protocol
 from ._core import Core
 from ._effects import Change, Effect
 from ._floors import Floor
-from ._ranges import Prefix, decides_ownership
+from ._ranges import Prefix, decides_ownership, is_lock_key
 from ._scope import LINEARIZABLE, Metadata, Scope, Served
 from ._session import Session
 from ._terms import Terms, terms_of
@@ -122,8 +122,10 @@ class Cache:
 
     def _answer(self, request: Any, terms: Terms, scope: Scope, floor: int | None = None) -> Any:
         """Returns the response to a range, None if a server must answer, or Behind, unless its `floor` is given."""
-        if terms.bound is None or not (terms.chosen or request.serializable) \
-                or not self._prefix.covers(request.key, request.range_end) or decides_ownership(request):
+        if terms.bound is None or not (terms.chosen or request.serializable):
+            return None
+        key, end = request.key, request.range_end
+        if not self._prefix.covers(key, end) or (decides_ownership(request) if end else is_lock_key(key)):
             return None
         core, response = self._core, None
         with self._lock:
@@ -131,7 +133,7 @@ class Cache:
             if core.contents and age <= terms.bound and self._suits(terms, scope):
                 needed = 0 if not scope.in_session else self._floor.revision if floor is None else floor
                 if core.revision >= needed:
-                    response = core.contents.answer(request, core.header)
+                    response = core.contents.answer(request, key, core.header)
                 elif floor is not None:
                     self._stalled_at = core.revision
                 elif core.patience() and core.revision != self._stalled_at:
@@ -145,7 +147,7 @@ class Cache:
             self._session._observe_cache(self._prefix, *shown)
             self._shown = shown
         if scope.recorders:
-            scope.record(Served(f"{member:x}", "cache", age))
+            scope.record(Served(member, "cache", age))
         return response
 
     def _suits(self, terms: Terms, scope: Scope) -> bool:

@@ -37,15 +37,15 @@ class Contents:
             del self._keys[bisect.bisect_left(self._keys, key)]
             self.bytes -= len(old) + len(key) + _OVERHEAD_BYTES
 
-    def answer(self, request: Any, header: bytes) -> Any:
-        """Returns the response to a range, or None if a server must answer. `header` is a serialized response."""
+    def answer(self, request: Any, key: bytes, header: bytes) -> Any:
+        """Returns the response to a range from `key`, or None if a server must answer. `header` is serialized."""
         if len(request.ListFields()) == 1 + request.serializable:  # It has a key and no options.
-            entry = self._entries.get(request.key)
+            entry = self._entries.get(key)
             return self._response.FromString(header + entry + self._one if entry else header)
         if not _is_portable(request):
             return None
-        first = bisect.bisect_left(self._keys, request.key)
-        end = request.range_end or request.key + b"\0"
+        first = bisect.bisect_left(self._keys, key)
+        end = request.range_end or key + b"\0"
         last = len(self._keys) if end == b"\0" else bisect.bisect_left(self._keys, end)
         response = self._response.FromString(header)
         response.count = last - first
@@ -69,7 +69,7 @@ class Contents:
         if 0 < request.limit < len(response.kvs):
             response.more = True
             del response.kvs[request.limit:]
-        if request.keys_only:
+        if keys_only:
             for kv in response.kvs:
                 kv.ClearField("value")
 

@@ -38,7 +38,8 @@ class Core:
         self._effects: list[Effect] = []
         self.contents: Contents | None = None
         self.header = b""  # a serialized RangeResponse that has only the header
-        self.cluster = self.member = self.revision = self.last_change = self.lists = 0
+        self.member = ""  # the hexadecimal ID of the node that sent the header
+        self.cluster = self.revision = self.last_change = self.lists = 0
         self.proven = -math.inf  # The contents have every write that was acknowledged before this time.
         self.error = ""
         self.refused = False  # The error is unlikely to pass by itself.
@@ -211,7 +212,7 @@ class Core:
             proofs.advanced(now)
 
     def _advance(self, revision: int, header: Any) -> None:
-        self.revision, self.member = revision, header.member_id
+        self.revision, self.member = revision, f"{header.member_id:x}"
         empty = self._rpc.RangeResponse(header=header)
         empty.header.revision = revision
         self.header = empty.SerializeToString()

@@ -28,11 +28,12 @@ class Prefix:
         return key.startswith(self.text) or key < self.text and (end == _NO_END or end > self.text)
 
 
+def is_lock_key(key: bytes) -> bool:
+    return key.startswith(b"/locks/") or len(key) > 14 and _LEASE_SUFFIX.search(key, len(key) - 17) is not None
+
+
 def decides_ownership(request: Any) -> bool:
-    """Whether a server treats a range at the current revision as a lock's read (common/api/wire/ownership.cc)."""
-    if not request.range_end:
-        key = request.key
-        return bool(key.startswith(b"/locks/") or len(key) > 14 and _LEASE_SUFFIX.search(key[-17:]))
+    """Whether a server treats a range of several keys as a lock's read (common/api/wire/ownership.cc)."""
     older_only = bool(request.max_mod_revision or request.max_create_revision)
     if request.sort_target == request.CREATE:
         return older_only or request.limit == 1

@@ -65,27 +65,64 @@ class Scope:
         return dataclasses.replace(self, choice=both)
 
 
-@dataclasses.dataclass(eq=False, slots=True)
-class _Entry:
-    """_Entry is one execution of a block."""
+class Block(contextlib.ContextDecorator):
+    """Block applies a choice for one `with`, or for each call of a function that it decorates."""
 
-    scope: Scope
-    home: "weakref.ref[object]"  # the task or thread that entered it
-    generator: FrameType | None  # that may yield inside it; None after the block has ended
-    leaks: bool  # Code outside the block may find it in its context.
-    within: "tuple[_Entry, ...]" = ()  # the blocks of running generators that enclose it
+    home: "weakref.ref[object] | None" = None  # the task or thread that entered it
+    generator: FrameType | None = None  # that may yield inside it; None after the block has ended
+    leaks = False  # Code outside the block may find it in its context.
+    within: "tuple[Block, ...]" = ()  # the blocks of running generators that enclose it
+
+    def __init__(self, choice: Metadata = (), in_session: bool = True) -> None:
+        self.scope = Scope(choice, in_session, (Reads(),))
+
+    def _recreate_cm(self) -> "Block":
+        return Block(self.scope.choice, self.scope.in_session)
+
+    def is_at_home(self) -> bool:
+        return self.home is not None and self.home() is _home()
+
+    def __enter__(self) -> Reads:
+        if self.home:
+            raise RuntimeError("a block can be entered only once; call its function again")
+        self.home = weakref.ref(_home())
+        if generator := find_holder(sys._getframe(1)):
+            self.generator, self.leaks = generator, True
+            _BY_GENERATOR[generator] = (*_BY_GENERATOR.get(generator, ()), self)
+        elif _BY_GENERATOR:
+            self.within = _of_running_generators()
+        if kept := _ENTRIES.get():  # Blocks that ended in another context could not remove themselves from this one.
+            kept = tuple(each for each in kept if not each.leaks or each.generator or not each.is_at_home())
+        self._token = _ENTRIES.set(kept + (self,))
+        return self.scope.recorders[0]
+
+    def __exit__(self, *error: object) -> None:
+        """Blocks can end in any order, and in any thread or context."""
+        if generator := self.generator:
+            self.generator = None
+            if others := tuple(each for each in _BY_GENERATOR.pop(generator, ()) if each is not self):
+                _BY_GENERATOR[generator] = others
+        entries = _ENTRIES.get()
+        remaining = () if entries == (self,) else tuple(each for each in entries if each is not self)
+        try:
+            _ENTRIES.reset(self._token)
+        except ValueError:  # The block began in another context, which keeps it.
+            self.leaks = True
+        del self._token  # It would keep all earlier blocks of the context alive.
+        if _ENTRIES.get() != remaining:
+            _ENTRIES.set(remaining)
 
 
-_ENTRIES = contextvars.ContextVar[tuple[_Entry, ...]]("coppice", default=())
+_ENTRIES = contextvars.ContextVar[tuple[Block, ...]]("coppice", default=())
 _NO_BLOCK = Scope()
-_BY_GENERATOR: dict[FrameType, tuple[_Entry, ...]] = {}
+_BY_GENERATOR: dict[FrameType, tuple[Block, ...]] = {}
 
 
 def _home() -> object:
     return current_task() or threading.current_thread()
 
 
-def _of_running_generators() -> tuple[_Entry, ...]:
+def _of_running_generators() -> tuple[Block, ...]:
     """Returns the outermost block first."""
     frames = reversed(list(stack(sys._getframe(1)))) if _BY_GENERATOR else ()
     return tuple(entry for frame in frames for entry in _BY_GENERATOR.get(frame, ()))
@@ -107,55 +144,8 @@ def current_scope() -> Scope:
                 applied.add(each)
         elif entry not in running:
             # The caller may rely on an open block, and nothing tells whether another task was created inside it.
-            if entry.generator or entry.home() is not _home():
+            if entry.generator or not entry.is_at_home():
                 scope = scope.nest_in_doubt(entry.scope)
     for entry in running:
         scope = scope if entry in applied else scope.nest(entry.scope)
     return scope
-
-
-class Block(contextlib.ContextDecorator):
-    """Block applies a choice for one `with`, or for each call of a function that it decorates."""
-
-    _entry: _Entry | None = None
-
-    def __init__(self, choice: Metadata = (), in_session: bool = True) -> None:
-        self._choice, self._in_session = choice, in_session
-
-    def _recreate_cm(self) -> "Block":
-        return Block(self._choice, self._in_session)
-
-    def __enter__(self) -> Reads:
-        if self._entry:
-            raise RuntimeError("a block can be entered only once; call its function again")
-        reads, generator, home = Reads(), find_holder(sys._getframe(1)), _home()
-        entry = self._entry = _Entry(Scope(self._choice, self._in_session, (reads,)), weakref.ref(home), generator,
-                                     generator is not None)
-        if generator:
-            _BY_GENERATOR[generator] = (*_BY_GENERATOR.get(generator, ()), entry)
-        elif _BY_GENERATOR:
-            entry.within = _of_running_generators()
-        if kept := _ENTRIES.get():  # Blocks that ended in another context could not remove themselves from this one.
-            kept = tuple(each for each in kept if not each.leaks or each.generator or each.home() is not home)
-        self._token = _ENTRIES.set(kept + (entry,))
-        return reads
-
-    def __exit__(self, *error: object) -> None:
-        assert self._entry
-        _leave(self._entry, self._token)
-
-
-def _leave(entry: _Entry, token: contextvars.Token[tuple[_Entry, ...]]) -> None:
-    """Blocks can end in any order, and in any thread or context."""
-    if generator := entry.generator:
-        entry.generator = None
-        if others := tuple(each for each in _BY_GENERATOR.pop(generator, ()) if each is not entry):
-            _BY_GENERATOR[generator] = others
-    entries = _ENTRIES.get()
-    remaining = () if entries == (entry,) else tuple(each for each in entries if each is not entry)
-    try:
-        _ENTRIES.reset(token)
-    except ValueError:  # The block began in another context, which keeps it.
-        entry.leaks = True
-    if _ENTRIES.get() != remaining:
-        _ENTRIES.set(remaining)
