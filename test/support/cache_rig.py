@@ -39,7 +39,7 @@ class Rig:
         self.cluster, self.network, self._commands, self._stack = cluster, network, commands, stack
         self.front = self._shells = None
         self.contents = {}
-        self._replaced_at = {}  # for each former value of KEY, a time by which its successor was acknowledged
+        self._replaced_at = {}  # for each former value of KEY, or None, a time by which it had been replaced
         channel = NodeChannel(lambda: stubs.channel(cluster.node("v1").client), lambda: cluster.pid("v1"))
         self.root = Client(stack.enter_context(contextlib.closing(channel)))
 
@@ -66,8 +66,8 @@ class Rig:
 
     def put(self, key, value):
         revision = self._change("Put", key=key.encode(), value=value.encode())
-        if key == KEY and key in self.contents:
-            self._replaced_at[self.contents[key]] = time.monotonic()
+        for former in (None, self.contents.get(key)) if key == KEY else ():
+            self._replaced_at.setdefault(former, time.monotonic())
         if key.startswith(PREFIX):
             self.contents[key] = value
         return revision
@@ -88,7 +88,8 @@ class Rig:
         prepare(f"{self.cluster.folder}/v1")
         self.cluster.start("v1")
         self.cluster.wait_ready(["v1"])
-        self.contents = {KEY: self.contents[KEY]}  # the next put of it replaces the old cluster's value
+        self._replaced_at = {self.contents[KEY]: time.monotonic()}
+        self.contents = {}
 
     def await_caches(self, timeout_s=harness.WAIT_S):
         """Waits until each cache serves exactly what was written, with a recent proof."""
@@ -102,7 +103,7 @@ class Rig:
         if "error" in answer:
             return
         age_ms = 1000 * (began - self._replaced_at.get(answer["kvs"].get(KEY), began))
-        assert KEY in answer["kvs"] and age_ms <= bound_ms, f"{age_ms:.0f} ms old, bound {bound_ms}: {answer}"
+        assert age_ms <= bound_ms, f"{age_ms:.0f} ms old, bound {bound_ms}: {answer}"
         if is_hit(answer):
             assert age_ms - 1 <= answer["staleness_ms"] <= bound_ms, f"{age_ms:.0f} ms old, bound {bound_ms}: {answer}"
 

@@ -23,6 +23,7 @@ import queue
 import shutil
 import subprocess
 import sys
+import tempfile
 import threading
 
 from cluster.wait import becomes_true
@@ -61,8 +62,9 @@ class Shell:
         self.name = name
         self.noted = None  # for a case, between its steps
         environment = harness.server_environment() | {"PYTHONPATH": os.path.join(harness.ROOT, "client/python")}
+        self._log = tempfile.TemporaryFile()
         self.process = subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True, bufsize=1,
-                                        env=environment)
+                                        stderr=self._log, env=environment)
         self._lines = queue.Queue()
         threading.Thread(target=self._read, daemon=True).start()
 
@@ -75,8 +77,12 @@ class Shell:
     def close(self):
         self.process.kill()
         self.process.wait()
-        with contextlib.suppress(OSError):
+        with self._log, contextlib.suppress(OSError):
             self.process.stdin.close()
+
+    def log_end(self):
+        size = os.fstat(self._log.fileno()).st_size
+        return os.pread(self._log.fileno(), 500, max(size - 500, 0)).decode(errors="replace")
 
     def send(self, line):
         self.process.stdin.write(line + "\n")
@@ -123,7 +129,8 @@ class Shells:
         for shell, outcome in outcomes:
             if error := outcome.exception():
                 self.running.remove(shell)
-                self.failures.append(f"{shell.name}, in {step.__name__}: {error!r}")
+                self.failures.append(f"{shell.name}, in {step.__name__}: {type(error).__name__}: {error}; "
+                                     f"its log ends with {shell.log_end()!r}")
         assert self.running, "\n     ".join(self.failures)
 
 
