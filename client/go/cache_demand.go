@@ -22,6 +22,12 @@ type demand struct {
 // demandOf reports false unless the read itself asks for bounded or serializable data. It leaves
 // metadata that a server might refuse to the server, and so it does reads with their own login.
 func demandOf(ctx context.Context, serializableField bool) (demand, bool) {
+	if chosen, isChoice := ctx.(*choice); isChoice {
+		if _, hasMore := metadata.FromOutgoingContext(chosen.Context); !hasMore {
+			return demand{maxStaleness: chosen.maxStaleness},
+				chosen.consistency == "serializable" || (chosen.consistency == "bounded" && chosen.maxStaleness >= 0)
+		}
+	}
 	md, _ := metadata.FromOutgoingContext(ctx)
 	parser := demandParser{demand: demand{maxStaleness: UnknownStaleness}}
 	for key, list := range md {

@@ -2,6 +2,7 @@ package coppice
 
 import (
 	"context"
+	"runtime"
 	"strconv"
 	"time"
 
@@ -9,6 +10,8 @@ import (
 )
 
 const (
+	hitsPerYield = 16
+
 	lagWaitMin = 10 * time.Millisecond
 	lagWaitMax = 250 * time.Millisecond
 )
@@ -46,8 +49,6 @@ func (c *Cache) serve(ctx context.Context, request *etcdserverpb.RangeRequest) *
 	}
 	if response == nil {
 		c.misses.Add(1)
-	} else {
-		c.hits.Add(1)
 	}
 	return response
 }
@@ -67,6 +68,10 @@ func (c *Cache) read(ctx context.Context, request *etcdserverpb.RangeRequest, wa
 	c.announce()
 	c.mutex.RUnlock()
 
+	// A hit never blocks, so many goroutines that read in a loop would starve the proof once it is due.
+	if c.hits.Add(1)%hitsPerYield == 0 && age > c.maxAge/10*7 {
+		runtime.Gosched()
+	}
 	if recorder := recorderOf(ctx); recorder != nil {
 		recorder.set(Served{By: strconv.FormatUint(reply.header.MemberId, 16), Consistency: "cache", Staleness: age})
 	}

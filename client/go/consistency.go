@@ -6,12 +6,16 @@
 // A context chooses the consistency of the reads and watches that use it, and replaces the choice
 // of its parent. Without a choice, the listener's default applies. etcd serves all four
 // consistencies as linearizable, except for Serializable together with clientv3.WithSerializable.
+//
+// The options WithBatching and WithCache make reads cheaper, and change neither the calls nor the
+// consistencies.
 package coppice
 
 import (
 	"context"
-	"fmt"
+	"strconv"
 	"strings"
+	"sync"
 	"time"
 
 	"google.golang.org/grpc/codes"
@@ -27,34 +31,61 @@ const (
 
 // Linearizable returns a context whose reads see every write acknowledged before they began.
 func Linearizable(ctx context.Context) context.Context {
-	return choose(ctx, consistencyKey, "linearizable")
+	return &choice{Context: ctx, consistency: "linearizable"}
 }
 
 // Leased returns a context whose reads see the same keys and values as linearizable ones. Under a
 // prefix that is marked for read leases, they need no round trip to the leader.
 func Leased(ctx context.Context) context.Context {
-	return choose(ctx, consistencyKey, "leased")
+	return &choice{Context: ctx, consistency: "leased"}
 }
 
 // Bounded returns a context whose reads see every write acknowledged more than maxStaleness before
 // they began. A bound of zero allows no staleness, and Coppice refuses a negative one.
 func Bounded(ctx context.Context, maxStaleness time.Duration) context.Context {
-	return choose(ctx, consistencyKey, "bounded", maxStalenessKey, fmt.Sprintf("%dus", maxStaleness.Microseconds()))
+	return &choice{Context: ctx, consistency: "bounded", maxStaleness: maxStaleness}
 }
 
 // Serializable returns a context whose reads accept data of any age that satisfies the session.
 func Serializable(ctx context.Context) context.Context {
-	return choose(ctx, consistencyKey, "serializable")
+	return &choice{Context: ctx, consistency: "serializable", maxStaleness: UnknownStaleness}
 }
 
-// choose removes an earlier choice, because a server applies the strictest of repeated values.
-func choose(ctx context.Context, pairs ...string) context.Context {
-	kept, _ := metadata.FromOutgoingContext(ctx) // a copy
-	for _, key := range []string{consistencyKey, maxStalenessKey} {
-		delete(kept, key)
-		delete(kept, underscored(key))
+// choice is a context with a consistency. It builds its metadata on first use, which a read from a
+// cache avoids.
+type choice struct {
+	context.Context
+	consistency  string
+	maxStaleness time.Duration
+
+	once         sync.Once
+	withMetadata context.Context
+}
+
+func (c *choice) Value(key any) any {
+	switch key.(type) {
+	case withoutSessionKey, recorderKey:
+		return c.Context.Value(key)
 	}
-	return metadata.NewOutgoingContext(ctx, metadata.Join(kept, metadata.Pairs(pairs...)))
+	c.once.Do(c.addMetadata)
+	return c.withMetadata.Value(key)
+}
+
+// addMetadata removes an earlier choice, because a server applies the strictest of repeated values.
+func (c *choice) addMetadata() {
+	md, found := metadata.FromOutgoingContext(c.Context) // a copy
+	if !found {
+		md = metadata.MD{}
+	}
+	for _, key := range []string{consistencyKey, maxStalenessKey} {
+		delete(md, key)
+		delete(md, underscored(key))
+	}
+	md[consistencyKey] = []string{c.consistency}
+	if c.consistency == "bounded" {
+		md[maxStalenessKey] = []string{strconv.FormatInt(c.maxStaleness.Microseconds(), 10) + "us"}
+	}
+	c.withMetadata = metadata.NewOutgoingContext(c.Context, md)
 }
 
 func underscored(key string) string { return strings.ReplaceAll(key, "-", "_") }

@@ -1,13 +1,8 @@
 package coppice
 
 import (
-	"context"
 	"fmt"
 	"time"
-
-	"go.etcd.io/etcd/api/v3/etcdserverpb"
-	clientv3 "go.etcd.io/etcd/client/v3"
-	"google.golang.org/grpc"
 )
 
 // Option is an option of New and Session.New. Options apply to Get and Do of the client's KV, also
@@ -71,66 +66,4 @@ func settingsOf(options []Option) (settings, error) {
 		prefixes[cache.prefix] = true
 	}
 	return s, nil
-}
-
-// fastKV serves ranges from caches and in batches. It sits between clientv3.KV, which builds the
-// requests and translates the errors, and the interceptors, whose cost a hit avoids and a batch shares.
-type fastKV struct {
-	etcdserverpb.KVClient
-	client  *clientv3.Client
-	caches  []*Cache
-	batcher *batcher // nil without batching
-}
-
-// fastKVKey finds the fastKV in a client's context, because programs replace the client's KV.
-type fastKVKey struct{}
-
-func newFastClient(session *Session, config clientv3.Config, options []Option) (*clientv3.Client, error) {
-	settings, err := settingsOf(options)
-	if err != nil {
-		return nil, err
-	}
-	if config.Context == nil {
-		config.Context = context.Background()
-	}
-	kv := new(fastKV)
-	config.Context = context.WithValue(config.Context, fastKVKey{}, kv)
-	if kv.client, err = clientv3.New(config); err != nil {
-		return nil, err
-	}
-	kv.KVClient = clientv3.RetryKVClient(kv.client)
-	if settings.batching {
-		kv.batcher = newBatcher(kv.client.Ctx(), kv.KVClient)
-	}
-	for _, cache := range settings.caches {
-		kv.caches = append(kv.caches, startCache(kv.client, session, cache, settings.cacheLimit))
-	}
-	kv.client.KV = clientv3.NewKVFromKVClient(kv, kv.client)
-	return kv.client, nil
-}
-
-func (kv *fastKV) Range(ctx context.Context, request *etcdserverpb.RangeRequest,
-	options ...grpc.CallOption) (*etcdserverpb.RangeResponse, error) {
-	if len(request.Key) == 0 || request.Revision != 0 || !hasValidOrder(request) || decidesOwnership(request) ||
-		isDone(ctx.Done()) {
-		return kv.KVClient.Range(ctx, request, options...)
-	}
-	for _, cache := range kv.caches {
-		if response := cache.serve(ctx, request); response != nil {
-			return response, nil
-		}
-	}
-	if kv.batcher != nil {
-		return kv.batcher.read(ctx, request, options)
-	}
-	return kv.KVClient.Range(ctx, request, options...)
-}
-
-func isDone(done <-chan struct{}) bool {
-	select {
-	case <-done:
-		return true
-	default:
-		return false
-	}
 }
