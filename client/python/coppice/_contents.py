@@ -69,7 +69,7 @@ class Contents:
         if 0 < request.limit < len(response.kvs):
             response.more = True
             del response.kvs[request.limit:]
-        if keys_only:
+        if request.keys_only:
             for kv in response.kvs:
                 kv.ClearField("value")
 
