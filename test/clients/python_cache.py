@@ -13,8 +13,10 @@ import math
 import os
 import sys
 from datetime import timedelta
+from unittest import mock
 
 import coppice
+from coppice._thread_driver import ThreadDriver
 
 library = importlib.import_module(sys.argv[1])
 AETCD = library.__name__ == "aetcd"
@@ -118,11 +120,12 @@ class Shell:
 async def main(endpoints, prefix, max_age_ms, limit, *login):
     session, address = coppice.Session(), endpoints.split(",")[0]
     other = coppice.attach(create(address, *login), session)
-    client = coppice.attach(create(address, *login), session, cache={prefix: int(max_age_ms) / 1000},
-                            cache_limit=int(limit))
+    # etcd3's cache starts at once, and could load before the shell has registered for its changes.
+    with mock.patch.object(ThreadDriver, "start"):
+        client = coppice.attach(create(address, *login), session, cache={prefix: int(max_age_ms) / 1000},
+                                cache_limit=int(limit))
     shell = Shell(client, coppice.cache_of(client, prefix), Shell(other))
-    if AETCD:
-        await client.connect()
+    await done(client.connect() if AETCD else shell.cache._driver.start())
     while line := await asyncio.to_thread(sys.stdin.readline):
         try:
             reply = await shell.run(*line.split())

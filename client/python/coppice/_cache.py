@@ -105,6 +105,7 @@ class Cache:
         """Calls `callback` after each change has become readable, in order. Returns a function that stops that.
 
         It runs in the cache's own task or thread, so the cache ages while it runs. With aetcd, it may be async.
+        The cache may have loaded before this call, so read the current values afterwards.
         """
         token = object()
         self._callbacks[token] = callback
