@@ -197,7 +197,7 @@ def each_range_of_a_batch_counts(nodes):
     """A limit of one request in 10 s refuses 7 ranges at any time, and passes them beside a write."""
     tiers = start_tiers(nodes)
     tenant = url()
-    nodes.start("tenant", "proxy", limits_file="limits", upstream=gateway.call(
+    nodes.start("proxy", "tenant", limits_file="limits", upstream=gateway.call(
         tiers["voter"][0], "cluster/member/list", {})["members"][0]["peerURLs"][0],
         listen_client_urls=tenant + "?namespace=/tenant/")
     network.serves(tenant)
