@@ -101,7 +101,9 @@ func (f *follower) followOneWatch(ctx context.Context) error {
 	if start == 0 {
 		err = f.list(ctx, watch.created)
 	} else if watch.history != f.history {
-		err = errOtherHistory
+		if err = errOtherHistory; watch.created.Revision < start-1 {
+			err = lacksRevision(watch.created.Revision, start-1)
+		}
 	}
 	if err != nil {
 		return err
@@ -187,7 +189,7 @@ func (f *follower) readRevision(ctx context.Context, minimum int64) proof {
 	response, err := f.kv.Range(ctx, &etcdserverpb.RangeRequest{Key: f.cache.keys.key, CountOnly: true},
 		grpc.WaitForReady(true))
 	if revision := response.GetHeader().GetRevision(); err == nil && revision < minimum { // etcd ignores the minimum.
-		err = fmt.Errorf("%w: it is at revision %d, and the cache at %d", errReplaced, revision, minimum)
+		err = lacksRevision(revision, minimum)
 	}
 	return proof{since: instantOf(began.Add(-bound)), roundTrip: time.Since(began), header: response.GetHeader(), err: err}
 }
@@ -245,6 +247,10 @@ func (f *follower) checkCluster(known, got *etcdserverpb.ResponseHeader) error {
 		return nil
 	}
 	return fmt.Errorf("%w: cluster %x answered instead of %x", errReplaced, got.GetClusterId(), known.GetClusterId())
+}
+
+func lacksRevision(current, cached int64) error {
+	return fmt.Errorf("%w: it is at revision %d, and the cache at %d", errReplaced, current, cached)
 }
 
 // isDenied reports that the client has no right to read the prefix.

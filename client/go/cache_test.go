@@ -179,7 +179,7 @@ func TestTimeAsleepAgesTheProof(t *testing.T) {
 	r.expect("1 from server", Bounded(background, time.Minute), "/p/a")
 }
 
-func TestACacheBelowItsFloorMissesAndCatchesUp(t *testing.T) {
+func TestACacheBelowItsFloorMissesUntilItCatchesUp(t *testing.T) {
 	r := newCacheRig(t, provenOnce, "")
 	other := r.fake.connect(t, r.session)
 	r.freezeWatch()
@@ -191,11 +191,17 @@ func TestACacheBelowItsFloorMissesAndCatchesUp(t *testing.T) {
 	r.expect("2 from server", anyAge, "/p/a")
 	r.expect("1 from cache", WithoutSession(anyAge), "/p/a")
 	r.thawWatch()
-	eventually(t, "reads hit despite steady writes", func() bool {
-		r.fake.write("/elsewhere", "2")
-		must(other.Get(background, "/p/absent"))
-		return fetch(anyAge, r.client, "/p/absent") == "from cache"
-	})
+	r.await("2 from cache", anyAge, "/p/a")
+}
+
+func TestAReadBelowTheFloorWaitsForProgress(t *testing.T) {
+	r := newCacheRig(t, provenOnce, "")
+	r.cache.update(func() { r.cache.lag = lag{target: 1000, until: time.Now().Add(patience)} })
+	for i := 0; i < 5; i++ {
+		r.fake.write("/elsewhere", "1")
+		r.expect("from server", background, "/p/absent")
+		r.expect("from cache", anyAge, "/p/absent")
+	}
 }
 
 func TestACachedReadAdvancesTheSessionToTheLastChange(t *testing.T) {

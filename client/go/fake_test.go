@@ -57,7 +57,7 @@ type fakeState struct {
 	intercept func(ctx context.Context, reads []*etcdserverpb.RangeRequest, isTxn bool) error
 
 	history, trailerHistory string
-	// watchLimit, unless it is 0, is the last revision that the watches' node has.
+	// watchLimit, unless it is 0, is the last revision that watches get, or that a cache's watch starts after.
 	watchLimit int64
 	// ending is how the open watch ends: with an error, or with a response.
 	ending            any
@@ -192,13 +192,17 @@ func (w *fakeWatches) Watch(stream etcdserverpb.Watch_WatchServer) error {
 	f, create := w.fake, request.GetCreateRequest()
 	watch := &fakeWatch{fake: f, stream: stream, keys: keyRange{create.Key, create.RangeEnd}, sent: create.StartRevision - 1}
 	f.set(func() {
+		created := f.revision
+		if md, _ := metadata.FromIncomingContext(stream.Context()); f.watchLimit != 0 && len(md[consistencyKey]) > 0 {
+			created = f.watchLimit
+		}
 		if f.watches++; create.StartRevision == 0 {
-			watch.sent = f.revision
+			watch.sent = created
 		}
 		if f.history != "" {
 			stream.SetHeader(metadata.Pairs(historyKey, f.history))
 		}
-		stream.Send(&etcdserverpb.WatchResponse{Header: f.header(f.revision), Created: true})
+		stream.Send(&etcdserverpb.WatchResponse{Header: f.header(created), Created: true})
 	})
 	go func() {
 		for _, err := stream.Recv(); err == nil; _, err = stream.Recv() {
