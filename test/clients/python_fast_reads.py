@@ -87,7 +87,7 @@ class Caches:
             theirs = await call(self.writer, "Range", request)
             ours.header.revision = theirs.header.revision  # Other tests write too.
             self.assertEqual(ours, theirs, request)
-        self.assertGreater(served, 200)
+        self.assertGreater(served, 150)
 
     async def test_reads_see_own_writes_and_come_to_hit_again(self):
         client = await self.cached()

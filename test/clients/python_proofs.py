@@ -370,6 +370,16 @@ class Reads(Case):
                        {**whole, "sort_target": targets.MOD, "max_mod_revision": 9}):
             self.assertIsNone(self.read(**fields), fields)
 
+    def test_answers_that_vary_among_releases_of_etcd_go_to_the_server(self):
+        for history in ("h1", None):
+            self.begin()
+            self.load(history)
+            leased = watched(11, (11, b"/c/a", b"listed"))
+            leased.events[0].kv.lease = 1
+            self.receive(leased)
+            for fields in ({"keys_only": True}, {"sort_target": rpc.RangeRequest.VALUE}):
+                self.assertEqual(self.read(key=b"/c/", range_end=b"/c0", **fields) is None, history is None)
+
     def test_callers_get_copies(self):
         self.load()
         for _ in range(2):

@@ -15,7 +15,8 @@ class Contents:
     response in which it arrived in memory.
     """
 
-    def __init__(self, rpc: Any) -> None:
+    def __init__(self, rpc: Any, may_be_etcd: bool) -> None:
+        self._may_be_etcd = may_be_etcd
         self._response = rpc.RangeResponse
         self._one = rpc.RangeResponse(count=1).SerializeToString()
         self._entries: dict[bytes, bytes] = {}
@@ -49,11 +50,13 @@ class Contents:
         last = len(self._keys) if end == b"\0" else bisect.bisect_left(self._keys, end)
         response = self._response.FromString(header)
         response.count = last - first
-        if not request.count_only:
-            self._fill(response, request, first, last)
-        return response
+        return response if request.count_only or self._fill(response, request, first, last) else None
 
-    def _fill(self, response: Any, request: Any, first: int, last: int) -> None:
+    def _fill(self, response: Any, request: Any, first: int, last: int) -> bool:
+        """Returns False if the server's answer could differ.
+
+        etcd's sort is not stable, and since 3.7 etcd omits leases with `keys_only`.
+        """
         selects = (request.sort_target or request.sort_order == request.DESCEND or request.min_mod_revision
                    or request.max_mod_revision or request.min_create_revision or request.max_create_revision)
         if request.limit and not selects:
@@ -61,8 +64,10 @@ class Contents:
         entries = b"".join([self._entries[key] for key in self._keys[first:last]])
         if selects:
             kvs = [kv for kv in self._response.FromString(entries).kvs if _passes(request, kv)]
-            kvs.sort(key=operator.attrgetter(_SORT_FIELDS[request.sort_target]),
-                     reverse=request.sort_order == request.DESCEND)
+            field = operator.attrgetter(_SORT_FIELDS[request.sort_target])
+            if self._may_be_etcd and len(set(map(field, kvs))) < len(kvs):
+                return False
+            kvs.sort(key=field, reverse=request.sort_order == request.DESCEND)
             response.kvs.extend(kvs)
         else:
             response.MergeFromString(entries)
@@ -71,7 +76,10 @@ class Contents:
             del response.kvs[request.limit:]
         if request.keys_only:
             for kv in response.kvs:
+                if kv.lease and self._may_be_etcd:
+                    return False
                 kv.ClearField("value")
+        return True
 
 
 def _is_portable(request: Any) -> bool:

@@ -162,7 +162,7 @@ class Core:
         if self.contents and (header.cluster_id != self.cluster or history and header.revision < self.revision):
             self._replaced(now, header)
         elif not self._history:
-            self._listing = Listing(self._rpc, self._prefix, header.revision)
+            self._listing = Listing(self._rpc, self._prefix, header.revision, may_be_etcd=not history)
             self.lists += 1
             self._unproven_lists += 1
             self._request_page(self._listing)

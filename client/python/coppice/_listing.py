@@ -17,12 +17,12 @@ class Listing:
     watch's node has seen them, and that node would not end the stream.
     """
 
-    def __init__(self, rpc: Any, prefix: Prefix, revision: int) -> None:
+    def __init__(self, rpc: Any, prefix: Prefix, revision: int, may_be_etcd: bool) -> None:
         self._rpc, self._key, self._end = rpc, prefix.key, prefix.end
         self._page_keys = _FIRST_PAGE_KEYS
         self._deferred_bytes = 0
         self.revision = revision
-        self.contents = Contents(rpc)
+        self.contents = Contents(rpc, may_be_etcd)
         self.deferred: list[Any] = []
 
     def size(self) -> int:
