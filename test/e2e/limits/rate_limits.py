@@ -201,7 +201,7 @@ def each_range_of_a_batch_counts(nodes):
         tiers["voter"][0], "cluster/member/list", {})["members"][0]["peerURLs"][0],
         listen_client_urls=tenant + "?namespace=/tenant/")
     network.serves(tenant)
-    reads = [{"request_range": {"key": gateway.b64(key)}} for key in ["/a/k"] * 5 + ["/b/k"] * 2]
+    reads = [{"request_range": {"key": gateway.b64(key)}} for key in ["a/k"] * 5 + ["b/k"] * 2]
     batch = {"success": [{"request_txn": {"success": reads[:3]}}, *reads[3:]], "failure": reads[:2]}
 
     def top_shows_each_range():
