@@ -107,9 +107,9 @@ class Rig:
         if is_hit(answer):
             assert age_ms - 1 <= answer["staleness_ms"] <= bound_ms, f"{age_ms:.0f} ms old, bound {bound_ms}: {answer}"
 
-    def check_bounds(self):
+    def check_bounds(self, extra_s=0):
         """Reads KEY until a cache that had missed its last change would have broken the bound for a whole proof."""
-        end = max(self._replaced_at.values()) + (TIGHT_MS + MAX_AGE_MS) / 1000
+        end = max(self._replaced_at.values()) + (TIGHT_MS + MAX_AGE_MS) / 1000 + extra_s
 
         def keeps_the_bound(shell):
             began = 0

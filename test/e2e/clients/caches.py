@@ -139,13 +139,13 @@ def changes_are_announced(rig):
         expect(hit(shell, f"list {PREFIX} serializable")["kvs"], rig.contents)
 
 
-def a_cut_off_node_proves_nothing(rig, name):
+def a_cut_off_node_proves_nothing(rig, name, extra_s=0):
     rig.start(name)
     for other in rig.cluster.config["names"]:
         rig.network.block(name, other)
         rig.network.block(other, name)
     rig.put(KEY, "second")
-    rig.check_bounds()
+    rig.check_bounds(extra_s)
 
     @rig.each
     def still_serves_weak_reads(shell):
@@ -342,6 +342,8 @@ CI = [
     (a_compaction_is_followed_by_a_list, "", VOTER),
 ]
 LONG = [
+    (a_cut_off_node_proves_nothing, "learner, beyond all timeouts", RELAYED, "l1", 15),
+    (a_cut_off_node_proves_nothing, "proxy, beyond all timeouts", RELAYED, "p1", 15),
     (a_new_history_replaces_it, "behind a learner", TIERS, "l1"),
     (a_new_history_replaces_it, "behind a proxy", TIERS, "p1"),
     (it_recovers_from_restarts, "at a learner", TIERS, "l1", ["l1", "v1"]),
