@@ -297,6 +297,20 @@ func TestALargeValueGoesAloneFromThenOn(t *testing.T) {
 	r.expect("Range large")
 }
 
+func TestTheClientsReceiveLimitAppliesToEachRead(t *testing.T) {
+	t.Parallel()
+	fake := startFake(t)
+	fake.write("fits", strings.Repeat("x", 600), "large", strings.Repeat("x", 2000))
+	client := must(New(clientv3.Config{Endpoints: []string{fake.address}, MaxCallRecvMsgSize: 1000}, WithBatching()))
+	defer client.Close()
+	inParallel(20, func(int) {
+		_, fits := client.Get(background, "fits")
+		if _, large := client.Get(background, "large"); fits != nil || status.Code(large) != codes.ResourceExhausted {
+			t.Error("got", fits, "and", large)
+		}
+	})
+}
+
 func TestBatchesAreSizedByRecentResponses(t *testing.T) {
 	var policy batchPolicy
 	var sizes []int

@@ -53,6 +53,8 @@ type Cache struct {
 type snapshot struct {
 	contents
 	header etcdserverpb.ResponseHeader
+	// atCoppice says that the server named its history, which etcd never does.
+	atCoppice bool
 	// changed is the revision of the last event, or else of the list.
 	changed int64
 	// announced is the last value of changed that the session has been advanced to.

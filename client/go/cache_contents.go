@@ -78,7 +78,8 @@ type rangeReply struct {
 }
 
 // finish turns the result of contents.find into the response. It shares nothing with the contents.
-func (r *rangeReply) finish(request *etcdserverpb.RangeRequest) *etcdserverpb.RangeResponse {
+// Unless the server is known to be Coppice, it returns nil for a read whose answer varies at etcd.
+func (r *rangeReply) finish(request *etcdserverpb.RangeRequest, atCoppice bool) *etcdserverpb.RangeResponse {
 	r.response.Header = &r.header
 	kvs := filter(request, r.response.Kvs)
 	if len(kvs) == 0 || request.CountOnly {
@@ -87,6 +88,9 @@ func (r *rangeReply) finish(request *etcdserverpb.RangeRequest) *etcdserverpb.Ra
 	}
 	if !isInKeyOrder(request) {
 		sortKeys(request, kvs)
+	}
+	if !atCoppice && variesAtEtcd(request, kvs) {
+		return nil
 	}
 	if request.Limit > 0 && int64(len(kvs)) > request.Limit {
 		kvs, r.response.More = clone(kvs[:request.Limit]), true
@@ -143,6 +147,18 @@ func hasValidOrder(r *etcdserverpb.RangeRequest) bool {
 
 func isInKeyOrder(r *etcdserverpb.RangeRequest) bool {
 	return r.SortTarget == etcdserverpb.RangeRequest_KEY && r.SortOrder != etcdserverpb.RangeRequest_DESCEND
+}
+
+// variesAtEtcd takes sorted keys. etcd orders ties arbitrarily, and etcd 3.7 omits leases if it omits values.
+func variesAtEtcd(request *etcdserverpb.RangeRequest, kvs []*mvccpb.KeyValue) bool {
+	less := ascending[request.SortTarget]
+	for i, kv := range kvs {
+		tied := i > 0 && request.SortTarget != etcdserverpb.RangeRequest_KEY && !less(kvs[i-1], kv) && !less(kv, kvs[i-1])
+		if tied || (request.KeysOnly && kv.Lease != 0) {
+			return true
+		}
+	}
+	return false
 }
 
 // sortKeys leaves ties in key order, as Coppice does.

@@ -99,7 +99,7 @@ func (f *follower) followOneWatch(ctx context.Context) error {
 		}
 	}
 	if start == 0 {
-		err = f.list(ctx, watch.created)
+		err = f.list(ctx, watch.created, watch.history != "")
 	} else if watch.history != f.history {
 		if err = errOtherHistory; watch.created.Revision < start-1 {
 			err = lacksRevision(watch.created.Revision, start-1)
@@ -196,8 +196,8 @@ func (f *follower) readRevision(ctx context.Context, minimum int64) proof {
 
 // list replaces the cache's contents with the keys at the watch's start. A later revision could be
 // one that the watch's node never gets, because it follows a rollback. The watch is not read meanwhile.
-func (f *follower) list(ctx context.Context, created *etcdserverpb.ResponseHeader) error {
-	listed := &snapshot{changed: created.GetRevision()}
+func (f *follower) list(ctx context.Context, created *etcdserverpb.ResponseHeader, atCoppice bool) error {
+	listed := &snapshot{atCoppice: atCoppice, changed: created.GetRevision()}
 	copyHeader(&listed.header, created)
 	request := &etcdserverpb.RangeRequest{Key: f.cache.keys.key, RangeEnd: f.cache.keys.end, Limit: pageKeysFirst,
 		Revision: listed.changed}

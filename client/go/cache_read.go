@@ -65,9 +65,13 @@ func (c *Cache) read(ctx context.Context, request *etcdserverpb.RangeRequest, wa
 	}
 	copyHeader(&reply.header, &c.held.header)
 	reply.response.Kvs, reply.response.Count = c.held.find(request, reply.list[:0])
+	atCoppice := c.held.atCoppice
 	c.announce()
 	c.mutex.RUnlock()
 
+	if response = reply.finish(request, atCoppice); response == nil {
+		return nil, false
+	}
 	// A hit never blocks, so many goroutines that read in a loop would starve the proof once it is due.
 	if c.hits.Add(1)%hitsPerYield == 0 && age > c.maxAge/10*7 {
 		runtime.Gosched()
@@ -75,7 +79,7 @@ func (c *Cache) read(ctx context.Context, request *etcdserverpb.RangeRequest, wa
 	if recorder := recorderOf(ctx); recorder != nil {
 		recorder.set(Served{By: strconv.FormatUint(reply.header.MemberId, 16), Consistency: "cache", Staleness: age})
 	}
-	return reply.finish(request), false
+	return response, false
 }
 
 // meets accepts a nil snapshot, which meets nothing.

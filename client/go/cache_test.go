@@ -123,6 +123,18 @@ func TestOnlyReadsThatAllowItUseTheCache(t *testing.T) {
 	r.expect("context canceled", canceled, "/p/a")
 }
 
+func TestAnswersThatVaryAtEtcdComeFromTheServer(t *testing.T) {
+	for history, want := range map[string]string{"": "1 1 from server", "h1": "1 1 from cache"} {
+		history, want := history, want
+		t.Run(want, func(t *testing.T) {
+			r := newCacheRig(t, provenOnce, history)
+			r.fake.write("/p/b", "1")
+			r.await("1 from cache", anyAge, "/p/b")
+			r.expect(want, anyAge, "/p/", clientv3.WithPrefix(), clientv3.WithSort(clientv3.SortByValue, clientv3.SortDescend))
+		})
+	}
+}
+
 func TestAProofIncludesTheBoundOfItsRead(t *testing.T) {
 	r := newCacheRig(t, provenOnce, "")
 	ctx, served := Record(anyAge)

@@ -40,23 +40,25 @@ func newFastClient(session *Session, config clientv3.Config, options []Option) (
 	for _, cache := range settings.caches {
 		kv.caches = append(kv.caches, startCache(kv.client, session, cache, settings.cacheLimit))
 	}
-	kv.client.KV = clientv3.NewKVFromKVClient(kv, kv.client)
-	if len(kv.caches) > 0 {
-		uncached := clientv3.NewKVFromKVClient(&fastKV{KVClient: kv.KVClient, batcher: kv.batcher}, kv.client)
-		kv.client.KV = &cachingKV{kv.client.KV, kv, uncached}
-	}
+	kv.client.KV = &shortcutKV{clientv3.NewKVFromKVClient(kv, kv.client), kv, callOptionsOf(kv.client)}
 	return kv.client, nil
 }
 
 func (kv *fastKV) Range(ctx context.Context, request *etcdserverpb.RangeRequest,
 	options ...grpc.CallOption) (*etcdserverpb.RangeResponse, error) {
-	if isOrdinary(ctx, request) {
-		if response := kv.fromCache(ctx, request); response != nil {
-			return response, nil
-		}
-		if kv.batcher != nil {
-			return kv.batcher.read(ctx, request, options)
-		}
+	if !isOrdinary(ctx, request) {
+		return kv.KVClient.Range(ctx, request, options...)
+	}
+	if response := kv.fromCache(ctx, request); response != nil {
+		return response, nil
+	}
+	return kv.fromServer(ctx, request, options)
+}
+
+func (kv *fastKV) fromServer(ctx context.Context, request *etcdserverpb.RangeRequest,
+	options []grpc.CallOption) (*etcdserverpb.RangeResponse, error) {
+	if kv.batcher != nil {
+		return kv.batcher.read(ctx, request, options)
 	}
 	return kv.KVClient.Range(ctx, request, options...)
 }
@@ -85,22 +87,45 @@ func isDone(done <-chan struct{}) bool {
 	}
 }
 
-// cachingKV offers a Get without options to the caches before clientv3.KV builds its request, which
-// would cost as much as the hit.
-type cachingKV struct {
+// shortcutKV serves a Get without options itself. Building a clientv3.Op would double the cost of a
+// hit, and add a sixth to that of a batched read.
+type shortcutKV struct {
 	clientv3.KV
-	fast     *fastKV
-	uncached clientv3.KV
+	fast    *fastKV
+	options []grpc.CallOption
 }
 
-func (kv *cachingKV) Get(ctx context.Context, key string, options ...clientv3.OpOption) (*clientv3.GetResponse, error) {
-	if len(options) > 0 {
+func (kv *shortcutKV) Get(ctx context.Context, key string, options ...clientv3.OpOption) (*clientv3.GetResponse, error) {
+	request := &etcdserverpb.RangeRequest{Key: []byte(key)} // It stays on the stack.
+	if len(options) > 0 || !isOrdinary(ctx, request) {
 		return kv.KV.Get(ctx, key, options...)
 	}
-	if request := (&etcdserverpb.RangeRequest{Key: []byte(key)}); isOrdinary(ctx, request) {
-		if response := kv.fast.fromCache(ctx, request); response != nil {
-			return (*clientv3.GetResponse)(response), nil
-		}
+	if response := kv.fast.fromCache(ctx, request); response != nil {
+		return (*clientv3.GetResponse)(response), nil
 	}
-	return kv.uncached.Get(ctx, key)
+	response, err := kv.fast.fromServer(ctx, &etcdserverpb.RangeRequest{Key: []byte(key)}, kv.options)
+	if err != nil { // etcd's client translates it, with a function that it does not export.
+		return clientv3.NewKVFromKVClient(&probeKV{err: err}, nil).Get(ctx, key)
+	}
+	return (*clientv3.GetResponse)(response), nil
+}
+
+// probeKV fails a range with its error, and notes the call's options.
+type probeKV struct {
+	etcdserverpb.KVClient
+	err     error
+	options []grpc.CallOption
+}
+
+func (kv *probeKV) Range(_ context.Context, _ *etcdserverpb.RangeRequest,
+	options ...grpc.CallOption) (*etcdserverpb.RangeResponse, error) {
+	kv.options = options
+	return nil, kv.err
+}
+
+// callOptionsOf returns the options that a client derives from its configuration, such as size limits.
+func callOptionsOf(client *clientv3.Client) []grpc.CallOption {
+	probe := new(probeKV)
+	_, _ = clientv3.NewKVFromKVClient(probe, client).Get(context.Background(), "key")
+	return probe.options
 }

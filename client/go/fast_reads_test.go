@@ -44,7 +44,7 @@ func withFastReads(t *testing.T, test func(t *testing.T, prefix string, plain *c
 	}
 }
 
-// randomRead returns a read of the keys a to k under a prefix. etcd's sort is stable for so few.
+// randomRead returns a read of the keys a to k under a prefix.
 func randomRead(random *rand.Rand, prefix string, revisions []int64) clientv3.Op {
 	key := func() string { return prefix + string(rune('a'+random.Intn(11))) }
 	revision := func() int64 { return revisions[random.Intn(len(revisions))] }
@@ -75,7 +75,8 @@ func TestFastReadsEqualTheServersForEveryOption(t *testing.T) {
 			if i == 7 {
 				client = fast("_CURRENT") // It lists some writes, and watches the others.
 			}
-			put := must(plain.Put(background, prefix+string(key), strings.Repeat("v", random.Intn(3)), clientv3.WithLease(lease)))
+			put := must(plain.Put(background, prefix+string(key), strings.Repeat("v", random.Intn(3)),
+				clientv3.WithLease(lease*clientv3.LeaseID(i%2))))
 			revisions = append(revisions, put.Header.Revision)
 		}
 		must(plain.Delete(background, prefix+"d"))
@@ -90,7 +91,7 @@ func TestFastReadsEqualTheServersForEveryOption(t *testing.T) {
 				}
 			}
 		})
-		if stats := CacheOf(client, prefix).Stats(); stats.Hits < 400 {
+		if stats := CacheOf(client, prefix).Stats(); stats.Hits < 300 {
 			t.Errorf("got %+v", stats)
 		}
 	})
