@@ -36,10 +36,10 @@ async def exists(client, key=b"key"):
 
 
 class Attached(unittest.IsolatedAsyncioTestCase):
-    def connect(self, node):
+    def connect(self, node, **options):
         host, port = os.environ["ATTACHED_" + node].split(":")
         create = library.Client if AETCD else library.client
-        client = coppice.attach(create(host, int(port), timeout=30), self.session)
+        client = coppice.attach(create(host, int(port), timeout=30), self.session, **options)
         if AETCD:
             self.addAsyncCleanup(client.close)
         return client
@@ -58,6 +58,17 @@ class Attached(unittest.IsolatedAsyncioTestCase):
                 key, header = await put_new(client)
                 self.assertEqual(await asyncio.gather(exists(client, key), exists(client, key)), [True, True])
             self.assertEqual(self.session.position(), (header.cluster_id, header.revision))
+
+    async def test_a_cache_serves_the_session_once_that_has_moved(self):
+        await self.begin_at_etcd()
+        client = self.connect("PROXY", cache={b"key": 1.0})
+        if not AETCD:
+            self.addCleanup(client.close)
+        cache = coppice.cache_of(client, b"key")
+        await done(cache.wait(30))
+        for counts in ((0, 1), (1, 1)):
+            await exists(client)
+            self.assertEqual((cache.stats().hits, cache.stats().misses), counts)
 
     async def test_writes_before_the_first_read_are_in_the_session(self):
         await self.begin_at_etcd()
