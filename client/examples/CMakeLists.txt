@@ -6,7 +6,7 @@ if(CMAKE_SOURCE_DIR STREQUAL CMAKE_CURRENT_SOURCE_DIR)
   find_package(Coppice REQUIRED)
 endif()
 
-foreach(name lease lock election)
+foreach(name cache lease lock election)
   if(COPPICE_BUILD_TESTS)
     coppice_binary(example-${name} SOURCES ${name}.cc DEPS Coppice::client)
   else()
