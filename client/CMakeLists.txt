@@ -17,17 +17,26 @@ coppice_test(client_core_random_test LONG
   SOURCES core_random_test.cc
   DEPS client_core)
 
+# The cache without its connections, which the simulator runs too.
+coppice_library(client_cache
+  SOURCES cache_contents.cc cache_core.cc cache_floors.cc cache_listing.cc cache_reads.cc
+  DEPS client_core coppice_proto base)
+
+coppice_test(client_cache_test
+  SOURCES cache_core_test.cc cache_recovery_test.cc cache_floors_test.cc cache_reads_test.cc
+  DEPS client_cache)
+
 coppice_library(client
-  SOURCES client.cc driver.cc driver_login.cc stubs.cc watcher.cc
+  SOURCES cache_driver.cc cache_stream.cc caches.cc client.cc driver.cc driver_login.cc stubs.cc watcher.cc
           contender.cc election.cc lease.cc mutex.cc renewer.cc rpc_calls.cc session.cc sweeper.cc
-  DEPS client_core coppice_proto_grpc absl::synchronization)
+  DEPS client_cache client_core coppice_proto_grpc absl::synchronization)
 
 if(COPPICE_BUILD_TESTS)
   add_subdirectory(examples)
 endif()
 
 coppice_test(client_test
-  SOURCES client_test.cc login_test.cc
+  SOURCES caches_test.cc client_test.cc login_test.cc
   DEPS client)
 
 if(COPPICE_BUILD_PROGRAMS)

@@ -2,6 +2,9 @@
 
 #include <algorithm>
 
+#include "client/cache_core.h"
+#include "client/rpc_calls.h"
+
 namespace coppice::client {
 namespace {
 
@@ -53,11 +56,31 @@ CallOptions WithTimeLeft(CallOptions options, Micros default_timeout, Time begun
   return options;
 }
 
+Result<etcdserverpb::RangeResponse> ResultOfHit(CacheHit hit) {
+  Result<etcdserverpb::RangeResponse> result;
+  result.reached = true;
+  result.served.consistency = "cache";
+  result.served.staleness = std::to_string(hit.staleness) + "us";
+  result.reply = std::move(hit.reply);
+  return result;
+}
+
 }  // namespace
 
 Client::Client(const ClientOptions& options)
     : options_(options),
-      driver_(CoreOptionsOf(options), options.endpoints, options.tls, options.credentials) {}
+      driver_(CoreOptionsOf(options), options.endpoints, options.tls, options.credentials),
+      caches_(options, driver_, [this](const CallOptions& how, const Caches::Attempt& attempt) {
+        const auto call = [&](const Stubs& stubs, grpc::ClientContext& context, ReplyHeader&) {
+          return attempt(stubs, context);
+        };
+        return Run(Kind::kRead, how, call).status;
+      }) {}
+
+Status Client::WaitForCache(const std::string& prefix, const CallOptions& options) {
+  const Time deadline = DeadlineOf({.timeout = options.timeout.value_or(options_.timeout)});
+  return caches_.Wait(prefix, deadline, options.stop);
+}
 
 std::vector<std::string> Client::endpoints() const {
   return options_.endpoints;
@@ -120,11 +143,16 @@ void Client::RunAttempt(const Send& send, Mailbox& mailbox, const Attempt& attem
 
 Result<etcdserverpb::RangeResponse> Client::Range(const etcdserverpb::RangeRequest& request,
                                                   const CallOptions& options) {
+  if (!caches_.empty()) {
+    if (auto hit = caches_.Read(request, options)) return ResultOfHit(std::move(*hit));
+  }
   const auto send = [this](const etcdserverpb::RangeRequest& range, const CallOptions& how) {
     return Call<etcdserverpb::RangeResponse>(
-        Kind::kRead, how, [&](const Stubs& stubs, grpc::ClientContext& context, auto& reply) {
+        Kind::kRead, how,
+        [&](const Stubs& stubs, grpc::ClientContext& context, auto& reply) {
           return stubs.kv->Range(&context, range, &reply);
-        });
+        },
+        range);
   };
   const Time begun = Now();
   auto result = send(request, options);
@@ -139,17 +167,21 @@ Result<etcdserverpb::RangeResponse> Client::Range(const etcdserverpb::RangeReque
 Result<etcdserverpb::PutResponse> Client::Put(const etcdserverpb::PutRequest& request,
                                               const CallOptions& options) {
   return Call<etcdserverpb::PutResponse>(
-      Kind::kMutation, options, [&](const Stubs& stubs, grpc::ClientContext& context, auto& reply) {
+      Kind::kMutation, options,
+      [&](const Stubs& stubs, grpc::ClientContext& context, auto& reply) {
         return stubs.kv->Put(&context, request, &reply);
-      });
+      },
+      request);
 }
 
 Result<etcdserverpb::DeleteRangeResponse> Client::DeleteRange(
     const etcdserverpb::DeleteRangeRequest& request, const CallOptions& options) {
   return Call<etcdserverpb::DeleteRangeResponse>(
-      Kind::kMutation, options, [&](const Stubs& stubs, grpc::ClientContext& context, auto& reply) {
+      Kind::kMutation, options,
+      [&](const Stubs& stubs, grpc::ClientContext& context, auto& reply) {
         return stubs.kv->DeleteRange(&context, request, &reply);
-      });
+      },
+      request);
 }
 
 Result<etcdserverpb::TxnResponse> Client::Txn(const etcdserverpb::TxnRequest& request,
@@ -159,7 +191,8 @@ Result<etcdserverpb::TxnResponse> Client::Txn(const etcdserverpb::TxnRequest& re
         ReadsOnly(txn) ? Kind::kRead : Kind::kMutation, how,
         [&](const Stubs& stubs, grpc::ClientContext& context, auto& reply) {
           return stubs.kv->Txn(&context, txn, &reply);
-        });
+        },
+        txn);
   };
   const Time begun = Now();
   auto result = send(request, options);
@@ -209,7 +242,8 @@ Result<StampsResponse> Client::Stamps(const StampsRequest& request, const CallOp
 
 std::unique_ptr<Watcher> Client::Watch(const etcdserverpb::WatchCreateRequest& create,
                                        const CallOptions& options) {
-  return std::make_unique<Watcher>(driver_, create, options, options_.dial_timeout);
+  return std::make_unique<Watcher>(driver_, create, options, options_.dial_timeout,
+                                   caches_.empty() ? nullptr : &caches_);
 }
 
 }  // namespace coppice::client

@@ -7,6 +7,9 @@
 #include <utility>
 #include <vector>
 
+#include "client/cache_floors.h"
+#include "client/cache_options.h"
+#include "client/caches.h"
 #include "client/credentials.h"
 #include "client/driver.h"
 #include "client/stubs.h"
@@ -25,9 +28,11 @@ struct ClientOptions {
   Micros attempt_timeout = 3 * kSecond;  // CoreOptions says what of
   std::uint32_t unreached_passes_max = 0;
   Credentials credentials{};
+  std::vector<CacheOptions> caches{};  // prefixes whose reads Range may serve from memory
 };
 
-// The coppice-* trailers of a reply (docs/using/consistency.md); "-" where there is none.
+// The coppice-* trailers of a reply (docs/using/consistency.md); "-" where there is none. A read
+// from memory has the consistency "cache", and its proven staleness.
 struct Served {
   std::string by = "-";
   std::string consistency = "-";
@@ -99,6 +104,9 @@ bool TouchesKeys(const Reply& reply) {
 // token, it logs in again and repeats the call or resumes the watch. While authentication is
 // disabled it sends no token. A `token` or `authorization` in a call's metadata overrides all this.
 //
+// With ClientOptions::caches, Range serves a serializable read within a cached prefix from memory,
+// and a bounded one if the cache can prove its bound (docs/using/cpp-client.md).
+//
 // Thread: any; each call blocks its caller. Outlives its watchers.
 class Client {
  public:
@@ -124,9 +132,11 @@ class Client {
                                  const CallOptions& options = {});
 
   // Any other unary call: `call` is (const Stubs&, grpc::ClientContext&, Reply&) -> grpc::Status,
-  // and runs once for each attempt.
-  template <typename Reply, typename Fn>
-  Result<Reply> Call(Kind kind, const CallOptions& options, Fn&& call) {
+  // and runs once for each attempt. `request` tells the caches which keys the call touches. Without
+  // it, all of them must reach the revision of a reply that touches keys.
+  template <typename Reply, typename Fn, typename Request = AnyKeys>
+  Result<Reply> Call(Kind kind, const CallOptions& options, Fn&& call,
+                     const Request& request = {}) {
     constexpr bool kHasKeys = std::is_same_v<Reply, etcdserverpb::RangeResponse> ||
                               std::is_same_v<Reply, etcdserverpb::TxnResponse>;
     Result<Reply> result;
@@ -141,8 +151,19 @@ class Client {
           }
           return status;
         });
+    if constexpr (requires { result.reply.header().revision(); }) {
+      if (!caches_.empty() && result.ok() && TouchesKeys(result.reply)) {
+        caches_.Raise(FloorsOf(request, result.reply));
+      }
+    }
     return result;
   }
+
+  // Waits until the cache of `prefix` is loaded, within the options' timeout and stop. Fails at
+  // once while the prefix exceeds the cache's limit, or the client may not read it.
+  Status WaitForCache(const std::string& prefix, const CallOptions& options = {});
+  // Its error is kNotFound if ClientOptions::caches lacks that prefix.
+  CacheStats cache_stats(const std::string& prefix) { return caches_.Stats(prefix); }
 
   // Logs in unless the client has a token, and returns the token for calls made without this class.
   // It is empty if there are no credentials or authentication is disabled.
@@ -160,6 +181,7 @@ class Client {
 
   const ClientOptions options_;
   Driver driver_;
+  Caches caches_;  // its threads use the members above
 };
 
 }  // namespace coppice::client

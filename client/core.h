@@ -54,6 +54,8 @@ class Core {
   Time NextDeadline() const { return due_.empty() ? kNever : due_.begin()->first; }
 
   const SessionRevision& session() const { return session_; }
+  // Advances the session by a read that a cache has served. False if it is another cluster's.
+  bool Observe(const ReplyHeader& header) { return session_.Observe(header); }
   std::size_t requests() const { return requests_.size(); }
 
  private:

@@ -114,6 +114,11 @@ SessionRevision Driver::session() {
   return core_.session();
 }
 
+bool Driver::Observe(const ReplyHeader& header) {
+  absl::MutexLock lock(&mutex_);
+  return core_.Observe(header);
+}
+
 SessionRevision Driver::CheckCluster(const Send& send, Mailbox& mailbox, const Token& token,
                                      std::uint64_t cluster_id) {
   const SessionRevision before = session();

@@ -67,6 +67,8 @@ class Driver {
   const Stubs& stubs(std::size_t endpoint) const { return *stubs_[endpoint]; }
   std::size_t endpoints() const { return stubs_.size(); }
   SessionRevision session();
+  // As Core::Observe.
+  bool Observe(const ReplyHeader& header);
 
  private:
   void StepLocked(const Input& input) ABSL_EXCLUSIVE_LOCKS_REQUIRED(mutex_);

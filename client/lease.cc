@@ -13,7 +13,8 @@ StatusOr<LeaseInfo> QueryLease(Client& client, LeaseId id, bool keys, const Call
       Kind::kRead, RequireLeader(options),
       [&](const Stubs& stubs, grpc::ClientContext& context, auto& out) {
         return stubs.lease->LeaseTimeToLive(&context, request, &out);
-      });
+      },
+      request);
   if (!result.ok()) return result.status;
   const auto& reply = result.reply;
   if (reply.ttl() < 0) return LeaseNotFound();

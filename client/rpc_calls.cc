@@ -11,8 +11,9 @@ namespace {
 // Longer timeouts would overflow gRPC's deadline, which counts nanoseconds.
 constexpr Micros kCallTimeoutMax = 20LL * 365 * 24 * 3600 * kSecond;
 
-template <typename Reply, typename Fn>
-StatusOr<Reply> Repeat(Client& client, const CallOptions& options, Attempts& attempts, Fn call) {
+template <typename Reply, typename Fn, typename Request = AnyKeys>
+StatusOr<Reply> Repeat(Client& client, const CallOptions& options, Attempts& attempts, Fn call,
+                       const Request& request = {}) {
   auto result = client.Call<Reply>(
       Kind::kRead, RequireLeader(options),
       [&](const Stubs& stubs, grpc::ClientContext& context, Reply& reply) {
@@ -25,7 +26,8 @@ StatusOr<Reply> Repeat(Client& client, const CallOptions& options, Attempts& att
           attempts.uncertain = true;
         }
         return status;
-      });
+      },
+      request);
   if (!result.ok()) return result.status;
   return std::move(result.reply);
 }
@@ -83,9 +85,11 @@ StatusOr<etcdserverpb::TxnResponse> RepeatableTxn(Client& client,
                                                   const etcdserverpb::TxnRequest& txn,
                                                   const CallOptions& options, Attempts& attempts) {
   return Repeat<etcdserverpb::TxnResponse>(
-      client, options, attempts, [&](const Stubs& stubs, grpc::ClientContext& context, auto& out) {
+      client, options, attempts,
+      [&](const Stubs& stubs, grpc::ClientContext& context, auto& out) {
         return stubs.kv->Txn(&context, txn, &out);
-      });
+      },
+      txn);
 }
 
 Status DeleteKey(Client& client, const std::string& key, const CallOptions& options,
@@ -93,9 +97,11 @@ Status DeleteKey(Client& client, const std::string& key, const CallOptions& opti
   etcdserverpb::DeleteRangeRequest request;
   request.set_key(key);
   const auto reply = Repeat<etcdserverpb::DeleteRangeResponse>(
-      client, options, attempts, [&](const Stubs& stubs, grpc::ClientContext& context, auto& out) {
+      client, options, attempts,
+      [&](const Stubs& stubs, grpc::ClientContext& context, auto& out) {
         return stubs.kv->DeleteRange(&context, request, &out);
-      });
+      },
+      request);
   return reply.status();
 }
 

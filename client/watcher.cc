@@ -3,6 +3,8 @@
 #include <algorithm>
 #include <utility>
 
+#include "client/caches.h"
+
 namespace coppice::client {
 namespace {
 
@@ -27,8 +29,8 @@ WatchReply Summary(const etcdserverpb::WatchResponse& response) {
 }  // namespace
 
 Watcher::Watcher(Driver& driver, const etcdserverpb::WatchCreateRequest& create,
-                 const CallOptions& options, Micros dial_timeout)
-    : driver_(driver), dial_timeout_(dial_timeout) {
+                 const CallOptions& options, Micros dial_timeout, Caches* caches)
+    : driver_(driver), caches_(caches), dial_timeout_(dial_timeout) {
   *request_.mutable_create_request() = create;
   Begin begin;
   begin.kind = Kind::kWatch;
@@ -67,7 +69,11 @@ bool Watcher::Do(const Effect& effect, etcdserverpb::WatchResponse& out) {
     Close();
   } else if (const auto* opened = std::get_if<WatchOpened>(&effect)) {
     out = std::exchange(held_, {});
+    // A watch from now on can start above the header, but no floor may be a future revision.
+    const bool from_now = request_.create_request().start_revision() == 0;
+    if (!from_now) RaiseFloors(out);
     out.mutable_header()->set_revision(opened->revision);
+    if (from_now) RaiseFloors(out);
     return true;
   } else if (const auto* deliver = std::get_if<WatchDeliver>(&effect)) {
     return Deliver(*deliver, out);
@@ -76,6 +82,7 @@ bool Watcher::Do(const Effect& effect, etcdserverpb::WatchResponse& out) {
     status_ = login_failed_ ? BlameLogin(finish->status) : finish->status;
     compact_revision_ = finish->compact_revision;
     if (held_.canceled()) out = std::exchange(held_, {});
+    RaiseFloors(out);
     Close();
   }
   return false;
@@ -153,7 +160,12 @@ bool Watcher::Deliver(const WatchDeliver& deliver, etcdserverpb::WatchResponse& 
     return event.kv().mod_revision() >= deliver.from;
   });
   events.DeleteSubrange(0, static_cast<int>(old - events.begin()));
+  RaiseFloors(out);
   return !had_events || !events.empty();
+}
+
+void Watcher::RaiseFloors(const etcdserverpb::WatchResponse& response) {
+  if (caches_ != nullptr) caches_->Raise(FloorsOf(request_.create_request(), response));
 }
 
 }  // namespace coppice::client

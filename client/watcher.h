@@ -11,6 +11,8 @@
 
 namespace coppice::client {
 
+class Caches;
+
 // One watch, over as many streams as it takes: events in revision order, each once and without a
 // gap, those of one revision together, whatever becomes of connections and servers. Streams ask for
 // a leader (`hasleader`), so that one which is cut off hands the watch over.
@@ -18,8 +20,9 @@ namespace coppice::client {
 // Thread: Next by one at a time; Cancel by any. The client must outlive it.
 class Watcher {
  public:
+  // `caches` learn what the watch has delivered; null: the client has none.
   Watcher(Driver& driver, const etcdserverpb::WatchCreateRequest& create,
-          const CallOptions& options, Micros dial_timeout);
+          const CallOptions& options, Micros dial_timeout, Caches* caches = nullptr);
   ~Watcher();  // cancels
   Watcher(const Watcher&) = delete;
   Watcher& operator=(const Watcher&) = delete;
@@ -46,8 +49,10 @@ class Watcher {
   void Close();  // the stream, without a word to the core
   void Read();
   bool Deliver(const WatchDeliver& deliver, etcdserverpb::WatchResponse& out);
+  void RaiseFloors(const etcdserverpb::WatchResponse& response);
 
   Driver& driver_;
+  Caches* const caches_;
   etcdserverpb::WatchRequest request_;
   const Micros dial_timeout_;
   Mailbox mailbox_;

@@ -21,7 +21,7 @@ int main(int argc, char** argv) {
   etcdserverpb::RangeRequest get;
   get.set_key("/flags/colour");
   const auto found =
-      store.Range(get, {.mode = client::ReadMode::kBounded, .max_staleness = coppice::kSecond});
+      store.Range(get, {.mode = coppice::ReadMode::kBounded, .max_staleness = coppice::kSecond});
   if (!found.ok()) return Fail(found.status);
   for (const auto& kv : found.reply.kvs()) {
     std::cout << kv.value() << ' ' << found.served.consistency << ' ' << found.served.staleness

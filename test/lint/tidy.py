@@ -63,6 +63,7 @@ PURE = [
     *(f"common/api/watch/watch_{stem}" for stem in ("guard", "session", "writer")),
     *(f"client/{stem}" for stem in ("core", "credentials", "types", "endpoints", "keep_alive", "key_ledger", "retry",
                                     "session_revision", "watch_resume")),
+    *(f"client/cache_{stem}" for stem in ("backlog", "contents", "core", "floors", "listing", "reads")),
     "proxy/grpc_proxy/resolver_lease",
     "voter/stamps/", "common/archive/object", "learner/archive/recorder", "learner/archive/base_schedule",
     "proxy/routing/", "proxy/pool/backend_waits", "common/rpc/connection_admission", "voter/leader_contact",

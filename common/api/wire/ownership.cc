@@ -1,33 +1,20 @@
 #include "common/api/wire/ownership.h"
 
-#include <algorithm>
 #include <cstdint>
 
 #include "common/api/wire/wire_scan.h"
+#include "common/base/lock_key.h"
 #include "common/mvcc_types/ops.h"
 
 namespace coppice::api {
 namespace {
 
-// python-etcd3 locks "/locks/NAME". Go's recipes and the Lock service use "NAME/LEASE", with the
-// lease ID in hexadecimal. Generated IDs have 16 digits; those of etcd and 0.8 can be shorter.
-bool IsLockKey(std::string_view key) {
-  if (key.starts_with("/locks/")) return true;
-  for (std::size_t digits = 14; digits <= 16 && digits < key.size(); ++digits) {
-    if (key[key.size() - digits - 1] != '/') continue;
-    const std::string_view lease = key.substr(key.size() - digits);
-    return lease.front() != '0' && std::all_of(lease.begin(), lease.end(), [](char c) {
-             return (c >= '0' && c <= '9') || (c >= 'a' && c <= 'f');
-           });
-  }
-  return false;
-}
-
 // Mutex.IsOwner compares the lock key's create revision with the one that it was given.
 bool CompareDecidesOwnership(std::string_view compare) {
   FieldScanner fields(compare);
   while (fields.Next()) {
-    if (fields.tag() == WireTag(3, WireType::kBytes) && IsLockKey(fields.bytes())) return true;
+    if (fields.tag() == WireTag(3, WireType::kBytes) && LooksLikeLockKey(fields.bytes()))
+      return true;
     if (fields.tag() == WireTag(5, WireType::kVarint) && fields.number() != 0) return true;
   }
   return false;
@@ -87,7 +74,7 @@ bool RangeDecidesOwnership(std::string_view range_request) {
     }
   }
   if (historical) return false;
-  if (single_key) return IsLockKey(key);
+  if (single_key) return LooksLikeLockKey(key);
   // A recipe asks for the head of the queue, or for the contenders ahead of its own key.
   if (sort_target == mvcc::SortTarget::kCreate) return first_only || older_only;
   return sort_target == mvcc::SortTarget::kMod && older_only;
