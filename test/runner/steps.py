@@ -20,7 +20,7 @@ from step import ROOT, Failure, Step
 
 SERVERS = {"coppice-voter", "coppice-learner", "coppice-proxy"}
 TOOLS = {"coppicectl", "coppice-loadgen"}
-CLIENT_PROGRAMS = {"client-shell", "example-election", "example-lease", "example-lock"}
+CLIENT_PROGRAMS = {"cache-shell", "client-shell", "example-cache", "example-election", "example-lease", "example-lock"}
 REPORTS = "build/test-logs/chaos"  # relative, because each report quotes its command
 CORPUS_TEST = {"fuzz_corpus_test"}  # the fuzzers replay the same inputs
 # CI leaves these LONG tests to unit-release. Its simulator seeds and its soak test run the same code.
