@@ -13,6 +13,15 @@ constexpr Micros kKeepAlive = 5 * kSecond;
 constexpr Micros kKeepAliveTick = kSecond;
 constexpr int kPingsMax = 3;  // unanswered, one a tick
 
+std::vector<std::pair<std::string, std::string>> ParseMetadataItem(std::string_view payload) {
+  std::vector<std::pair<std::string, std::string>> metadata;
+  while (!payload.empty()) {
+    const std::string name(TakeText(payload));
+    metadata.emplace_back(name, TakeText(payload));
+  }
+  return metadata;
+}
+
 }  // namespace
 
 // A connection to one endpoint and the calls on it.
@@ -143,6 +152,7 @@ class SimClient::ClientCall final : public Call {
     Read(std::exchange(unread_, {}));
   }
 
+  void Headers(std::string_view payload) { events_.OnHeaders(ParseMetadataItem(payload)); }
   void Data(std::string_view bytes) {
     if (reading_) return Read(bytes);
     unread_.append(bytes);
@@ -154,10 +164,7 @@ class SimClient::ClientCall final : public Call {
     payload.remove_prefix(1);
     const std::string_view message = TakeText(payload);
     if (code != StatusCode::kOk) end.status = MakeStatus(code, message);
-    while (!payload.empty()) {
-      const std::string name(TakeText(payload));
-      end.trailers.emplace_back(name, TakeText(payload));
-    }
+    end.trailers = ParseMetadataItem(payload);
     // What the client has not read yet it reads before the end.
     if (!reading_) {
       const std::shared_ptr<bool> alive = alive_;
@@ -214,6 +221,7 @@ void SimClient::Channel::OnBytes(std::string bytes) {
   while (!lost_ && TakeItem(left, item)) {
     const auto call = calls_.find(item.call);
     if (call == calls_.end()) continue;
+    if (item.kind == ItemKind::kHeaders) call->second->Headers(item.payload);
     if (item.kind == ItemKind::kData) call->second->Data(item.payload);
     if (item.kind == ItemKind::kEnd) call->second->Ended(item.payload);
   }

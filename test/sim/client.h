@@ -45,6 +45,7 @@ class SimClient final : public ClientWorld {
   void Cancel(TimerId id) override { timers_.erase(id); }
   const std::vector<Endpoint>& endpoints() const override { return endpoints_; }
   std::unique_ptr<Call> Open(int endpoint, const CallOptions& options, CallEvents& events) override;
+  std::int64_t clock_ppm() const { return options_.clock_ppm; }
   // Closes all connections and drops all timers. Its calls get no further event.
   void Leave();
 

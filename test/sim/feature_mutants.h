@@ -5,8 +5,8 @@
 
 namespace coppice::sim {
 
-// The mutants of attaching, the write pipeline, locks, the archive and progress. They follow those
-// in mutants.cc.
+// The mutants of attaching, the write pipeline, locks, the archive, progress and caches. They
+// follow those in mutants.cc.
 inline constexpr Planted kPlantedInFeatures[] = {
     {.mutant = Mutant::kNoBarrier,
      .name = "attach: release a round without a barrier",
@@ -138,6 +138,16 @@ inline constexpr Planted kPlantedInFeatures[] = {
      .by = "P1-logins, P1-writes, P1-writes-at-a-slow-node, P1-releases-beside-updates",
      .known = 1,
      .bias = SlowVoterOnAnAdvisedDisk},
+    {.mutant = Mutant::kCacheTrustsProgress,
+     .name = "cache: take progress alone for a proof",
+     .by = "B1",
+     .known = 1,
+     .bias = CachesAtCutOffNodes},
+    {.mutant = Mutant::kCacheForgetsOwnWrite,
+     .name = "cache: forget an own write",
+     .by = "cache-own-writes",
+     .known = 1,
+     .bias = Caches},
 };
 
 }  // namespace coppice::sim

@@ -51,6 +51,8 @@ class GrpcPort::ServerCall final : public rpc::Call {
   Time deadline() const override { return due_; }
   int listener() const override;
   rpc::ConnectionState* connection_state() override;
+  void SendHeaders(
+      std::span<const std::pair<std::string_view, std::string_view>> metadata) override;
   void Write(std::span<const std::string_view> pieces) override;
   void BeginParts(std::size_t total) override;
   void AppendPart(std::string_view part) override;
@@ -261,6 +263,17 @@ void GrpcPort::ServerCall::HalfClose() {
   if (!finished_ && method_ != nullptr && method_->client_streams) {
     method_->handler->OnHalfClose(*this);
   }
+}
+
+void GrpcPort::ServerCall::SendHeaders(
+    std::span<const std::pair<std::string_view, std::string_view>> metadata) {
+  if (finished_) return;
+  std::string payload;
+  for (const auto& [name, value] : metadata) {
+    PutText(payload, name);
+    PutText(payload, value);
+  }
+  channel_.Put(ItemKind::kHeaders, number_, payload);
 }
 
 void GrpcPort::ServerCall::Write(std::span<const std::string_view> pieces) {

@@ -24,6 +24,7 @@ enum class ItemKind : std::uint8_t {
   kData,       // server: a part of the stream of messages, each with its size u32 in front
   kEnd,        // server: status and trailers
   kPong,       // server
+  kHeaders,    // server: the metadata of the response headers
 };
 
 struct Item {

@@ -48,6 +48,7 @@ std::string Replay(const RunOptions& run, std::uint64_t seed) {
   add("--read-leases", run.read_leases);
   add("--rejoin", run.rejoin);
   add("--lasting", run.lasting);
+  add("--caches", run.caches);
   if (run.attach != 0) add("--attach", run.attach);
   if (run.replace != 0) add("--replace", run.replace);
   if (run.operations_max != UINT64_MAX)
@@ -234,6 +235,8 @@ void AddFlags(process::CommandLine& line, Flags& flags) {
               "1: voters lose their volumes and rejoin in every seed; 0: in none");
   line.Number("--lasting", flags.run.lasting,
               "1: every seed has a phase in which only a core is healed; 0: none has");
+  line.Number("--caches", flags.run.caches,
+              "1: two clients have a cache in every seed; 0: in none");
   line.NumberIn("--attach", flags.run.attach, 0, 1,
                 "1: the cluster attaches to a model of etcd, and cuts over");
   line.NumberIn("--replace", flags.run.replace, 0, 1,

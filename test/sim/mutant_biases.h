@@ -366,6 +366,16 @@ inline void LateRevocation(Plan& plan) {
   plan.lasting.revokes_late = true;
 }
 
+inline void Caches(Plan& plan) {
+  plan.caches = 3;
+}
+
+// Nodes keep answering their clients, while the others go on without them.
+inline void CachesAtCutOffNodes(Plan& plan) {
+  Caches(plan);
+  Only(plan, {FaultKind::kPartition, FaultKind::kOneWay}, 2 * kSecond);
+}
+
 inline void Archives(Plan& plan) {
   plan.archives = plan.snapshot_files = true;
   plan.rocksdb = false;

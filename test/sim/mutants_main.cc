@@ -59,6 +59,7 @@ RunResult RunPacked(std::uint64_t number) {
   options.read_leases = planted.read_leases ? 1 : 0;
   options.rejoin = 0;   // unless the bias asks for it
   options.lasting = 0;  // likewise
+  options.caches = 0;   // likewise
   options.attach = planted.attach ? 1 : 0;
   options.replace = planted.replace ? 1 : 0;
   t_bias = planted.bias;

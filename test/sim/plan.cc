@@ -62,6 +62,7 @@ enum Stream : std::uint64_t {
   kLastingParts,
   kDeleteTable,
   kSlowVoters,
+  kCaches,
 };
 
 void DrawTree(Plan& plan, double share_at_voters) {
@@ -385,6 +386,7 @@ WorkloadOptions Plan::OptionsOfWorkload() const {
   options.stalled_watchers = stalled_watchers;
   options.lease_holders = lease_holders;
   options.lock_contenders = lock_contenders;
+  options.caches = caches;
   options.namespaces = lasting.on;
   options.auth = auth;
   options.read_leases = read_leases;
@@ -429,14 +431,14 @@ std::string Plan::ToString() const {
   if (!parents.empty()) parents.pop_back();
   return fmt::format(
       "{} voters, {} learners ({}), {} proxies, {} clients; heartbeat {} ms, election {} ms, "
-      "{} threads, latency {} us{}{}{}{}{}{}{}{}; faults: {}",
+      "{} threads, latency {} us{}{}{}{}{}{}{}{}{}; faults: {}",
       voters, learners, parents, proxies, clients, heartbeat / kMillisecond,
       election_timeout / kMillisecond, threads, latency, regions.ToString(),
       rocksdb ? ", RocksDB" : "", spare_voters > 0 ? ", members change" : "",
       auth.on ? fmt::format(", auth with a TTL of {} s", auth.token_ttl / kSecond) : "",
-      lock_contenders > 0 ? ", locks" : "", read_leases.on ? ", read leases" : "",
-      constant_skew != 0 ? ", skewed clocks" : "", lasting.on ? ", a lasting phase" : "",
-      kinds.empty() ? "none" : kinds);
+      lock_contenders > 0 ? ", locks" : "", caches > 0 ? ", caches" : "",
+      read_leases.on ? ", read leases" : "", constant_skew != 0 ? ", skewed clocks" : "",
+      lasting.on ? ", a lasting phase" : "", kinds.empty() ? "none" : kinds);
 }
 
 Plan MakePlan(std::uint64_t seed, const PlanChanges& changes) {
@@ -482,6 +484,8 @@ Plan MakePlan(std::uint64_t seed, const PlanChanges& changes) {
   DrawAuth(plan, changes.auth);
   DrawReadLeases(plan, changes.read_leases);
   if (focused) FocusOnReadLeases(plan);
+  const bool caches = !focused && Rng(seed, kCaches).Below(4) == 0;
+  if (changes.caches < 0 ? caches : changes.caches > 0) plan.caches = 2;
   if (changes.spares >= 0) plan.spare_voters = changes.spares;
   DrawVolumeLoss(plan, changes);
   DrawLasting(plan, changes);

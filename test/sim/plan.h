@@ -120,6 +120,7 @@ struct Plan {
   int stalled_watchers = 0;
   int lease_holders = 2;    // of the clients
   int lock_contenders = 0;  // likewise
+  int caches = 0;           // likewise
   int stream_probes = 2;    // long-lived streams of each kind (streams.h)
   int spare_voters = 0;     // machines that are added to the cluster, where others are removed
   Micros replace_after = 60 * kSecond;  // the silence after which a leader replaces a member
@@ -153,6 +154,7 @@ struct PlanChanges {
   int read_leases = -1;  // 0, or 1: a small, short run that has little but that scenario
   int rejoin = -1;       // 0 or 1: kVolumeLoss
   int lasting = -1;      // 0 or 1
+  int caches = -1;       // 0 or 1
 };
 // Adds kVolumeLoss to a plan, and drops the faults that need an operator.
 void AddVolumeLoss(Plan& plan);

@@ -45,6 +45,8 @@ struct CallEnd {
 class CallEvents {
  public:
   virtual ~CallEvents() = default;
+  // Before the first message, if the response headers have metadata.
+  virtual void OnHeaders(const std::vector<std::pair<std::string, std::string>>& /*headers*/) {}
   virtual void OnMessage(std::string_view message) = 0;
   virtual void OnEnd(const CallEnd& end) = 0;
 };
@@ -137,6 +139,7 @@ struct WorkloadOptions {
   int stalled_watchers = 0;
   int lease_holders = 2;    // the first of the clients
   int lock_contenders = 0;  // likewise
+  int caches = 0;           // likewise
   bool namespaces = false;  // the nodes have the listener with kKeysNamespace
   AuthOptions auth;
   ReadLeaseOptions read_leases;
@@ -171,7 +174,8 @@ struct Aftermath {
   // process is between D / clock_rate_max and D / clock_rate_min in true time.
   double clock_rate_min = 1;
   double clock_rate_max = 1;
-  bool clocks_jump = false;  // forward, while there are faults
+  double client_clock_rate_min = 1;  // of the clients, whose caches measure their own staleness
+  bool clocks_jump = false;          // forward, while there are faults
   // How long events may take to a client that reads, in quiet times (plan.h); 0: not judged.
   Micros delivery_max = 0;
   std::vector<Time> committed_at;  // of each entry of logs[0]: when its leader knew

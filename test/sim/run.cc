@@ -22,8 +22,9 @@ RunResult RunSeed(const RunOptions& options) {
   changes.read_leases = options.read_leases;
   changes.rejoin = options.rejoin;
   changes.lasting = options.lasting;
+  changes.caches = options.caches;
   if (options.attach != 0 || options.replace != 0) {
-    changes.auth = changes.read_leases = changes.rejoin = changes.lasting = 0;
+    changes.auth = changes.read_leases = changes.rejoin = changes.lasting = changes.caches = 0;
     changes.regions = 1;
   }
   Plan plan = MakePlan(options.seed, changes);

@@ -26,6 +26,7 @@ struct RunOptions {
   int read_leases = -1;  // 1: a run that is focused on them; 0: none; -1: as the seed says
   int rejoin = -1;   // 1: voters lose their volumes and rejoin; 0: none do; -1: as the seed says
   int lasting = -1;  // 1: with a lasting phase; 0: without; -1: as the seed says
+  int caches = -1;   // 1: two clients have a cache; 0: none has; -1: as the seed says
   int attach = 0;    // 1: the cluster attaches to a model of etcd (attach/world.h)
   int replace = 0;   // 1: the voters are replaced under learners and proxies (replace/world.h)
   std::uint64_t operations_max = UINT64_MAX;

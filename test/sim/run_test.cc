@@ -130,7 +130,8 @@ TEST(Run, VotersThatLoseTheirVolumesRejoin) {
 }
 
 // Each line of kept_seeds.txt: a seed, its options, then its cause. A seed runs in one region and
-// without slow nodes, read leases, volume loss or a lasting phase unless its options say otherwise.
+// without slow nodes, read leases, volume loss, caches or a lasting phase unless its options say
+// otherwise.
 TEST(Run, TheSeedsThatOnceFailedPass) {
   std::ifstream file("test/sim/kept_seeds.txt");
   ASSERT_TRUE(file.good());
@@ -144,6 +145,7 @@ TEST(Run, TheSeedsThatOnceFailedPass) {
     options.read_leases = 0;
     options.rejoin = 0;
     options.lasting = 0;
+    options.caches = 0;
     words >> options.seed;
     for (std::string next; words >> next && next.starts_with("--");) {
       if (next == "--spares") words >> options.spares;
@@ -154,6 +156,7 @@ TEST(Run, TheSeedsThatOnceFailedPass) {
       if (next == "--read-leases") words >> options.read_leases;
       if (next == "--rejoin") words >> options.rejoin;
       if (next == "--lasting") words >> options.lasting;
+      if (next == "--caches") words >> options.caches;
       if (next == "--attach") words >> options.attach;
       if (next == "--replace") words >> options.replace;
     }

@@ -385,6 +385,10 @@ Aftermath World::Gather() {
   out.faultless = plan_.Faultless();
   out.delivery_max = plan_.DeliveryMax();
   out.clocks_jump = plan_.Has(FaultKind::kClockJump);
+  for (const auto& client : clients_) {
+    const double rate = static_cast<double>(client->clock_ppm()) / 1e6;
+    out.client_clock_rate_min = std::min(out.client_clock_rate_min, rate);
+  }
   for (const auto& machine : machines_) {
     const double rate = static_cast<double>(plan_.ClockOf(machine->host()).ppm) / 1e6;
     const bool drifts = plan_.Has(FaultKind::kClockRate);

@@ -310,6 +310,13 @@ void OpChecker::CheckTooNew(const OpRecord& op, Revision asked) {
 void CheckOps(const Evidence& evidence, Findings& findings) {
   OpChecker checker(evidence, findings);
   for (const auto& op : evidence.history.ops) checker.Check(*op);
+  // The staleness of a cached read is measured partly by a server's clock, and partly by its own.
+  Evidence of_caches = evidence;
+  of_caches.slowest = std::max(evidence.slowest, evidence.slowest_client);
+  OpChecker cache_checker(of_caches, findings);
+  for (const auto& cache : evidence.history.caches) {
+    for (const auto& read : cache->reads) cache_checker.Check(*read);
+  }
 }
 
 }  // namespace coppice::sim

@@ -99,9 +99,11 @@ std::vector<Violation> CheckRun(const RunHistory& history, const Aftermath& afte
                           aftermath.clocks_jump,
                           aftermath.committed_at,
                           aftermath.token_ttl,
-                          aftermath.faultless};
+                          aftermath.faultless,
+                          1 / aftermath.client_clock_rate_min};
   CheckAuth(evidence, findings, coverage);
   CheckOps(evidence, findings);
+  CheckCaches(evidence, findings);
   CheckConnections(evidence, findings);
   CheckReadLeases(evidence, findings, coverage);
   CheckWatches(evidence, findings, coverage);

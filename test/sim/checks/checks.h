@@ -63,6 +63,7 @@ struct Evidence {
   std::span<const Time> committed_at{};
   Micros token_ttl = 0;
   bool faultless = false;
+  double slowest_client = 1;  // like `slowest`
 
   Micros TrueMin(Micros measured) const {
     return static_cast<Micros>(static_cast<double>(measured) / fastest) - 1;
@@ -72,8 +73,11 @@ struct Evidence {
   }
 };
 
-// U1 U2 U5 once, L1 L2, B1 B2 B3, S1 S2, sessions, live, patience; U4 of HashKV.
+// U1 U2 U5 once, L1 L2, B1 B2 B3, S1 S2, sessions, live, patience; U4 of HashKV. Also of cached
+// reads.
 void CheckOps(const Evidence& evidence, Findings& findings);
+// cache-own-writes, cache-monotonic.
+void CheckCaches(const Evidence& evidence, Findings& findings);
 // connection-reads, connection-writes.
 void CheckConnections(const Evidence& evidence, Findings& findings);
 // W1 to W13, and what creation promises: L1, B1, B2, sessions, watch-created.

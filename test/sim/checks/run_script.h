@@ -133,6 +133,20 @@ class RunScript {
     op.status = status;
   }
 
+  // --- Caches.
+  CacheRecord& Cache(const std::string& prefix) {
+    history_.caches.push_back(std::make_unique<CacheRecord>());
+    history_.caches.back()->prefix = prefix;
+    return *history_.caches.back();
+  }
+  OpRecord& CachedGet(CacheRecord& cache, const std::string& key, ReadMode mode,
+                      Revision revision) {
+    Get(key, mode, revision);
+    cache.reads.push_back(std::move(history_.ops.back()));
+    history_.ops.pop_back();
+    return *cache.reads.back();
+  }
+
   // --- Watches.
   StreamRecord& Stream(ReadMode mode = ReadMode::kLinearizable) {
     auto stream = std::make_unique<StreamRecord>();

@@ -214,6 +214,13 @@ struct ObserveRecord {
   std::vector<Leader> leaders;
 };
 
+// One client with a cache.
+struct CacheRecord {
+  std::string prefix;
+  std::vector<const OpRecord*> calls;            // its operations that a server has answered
+  std::vector<std::unique_ptr<OpRecord>> reads;  // those that the cache has served
+};
+
 struct RunHistory {
   std::vector<std::unique_ptr<OpRecord>> ops;
   std::vector<std::unique_ptr<StreamRecord>> streams;
@@ -221,6 +228,7 @@ struct RunHistory {
   std::vector<std::unique_ptr<LoginRecord>> logins;
   std::vector<std::unique_ptr<LockCall>> lock_calls;
   std::vector<std::unique_ptr<ObserveRecord>> observers;
+  std::vector<std::unique_ptr<CacheRecord>> caches;
   Time healed_at = 0;    // 0: never
   Time settling_at = 0;  // clients began nothing from here on; 0: never
 };

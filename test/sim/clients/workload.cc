@@ -7,6 +7,7 @@
 #include <vector>
 
 #include "test/sim/checks/checks.h"
+#include "test/sim/clients/caching.h"
 #include "test/sim/clients/leasing.h"
 #include "test/sim/clients/locking.h"
 #include "test/sim/clients/prefix_clients.h"
@@ -114,6 +115,10 @@ class Clients final : public Workload {
       clients_.push_back(std::make_unique<Client>(*world, shared_, pause));
     }
     for (const auto& client : clients_) client->Start();
+    for (ClientWorld* world : worlds) {
+      if (world->index() >= shared_.options.caches) continue;
+      caching_.emplace_back(std::make_unique<CachingClient>(*world, shared_))->Start();
+    }
     if (shared_.options.read_leases.on) {
       prefixes_ = std::make_unique<PrefixClients>(worlds, shared_);
       prefixes_->Start();
@@ -139,11 +144,17 @@ class Clients final : public Workload {
   bool Settled() const override {
     if (prefixes_ != nullptr && !prefixes_->Unsettled().empty()) return false;
     if (users_ != nullptr && !users_->Unsettled().empty()) return false;
+    for (const auto& client : caching_) {
+      if (!client->Unsettled().empty()) return false;
+    }
     return std::all_of(clients_.begin(), clients_.end(),
                        [](const auto& client) { return client->Settled(); });
   }
   std::string Unsettled() const override {
     for (const auto& client : clients_) {
+      if (std::string what = client->Unsettled(); !what.empty()) return what;
+    }
+    for (const auto& client : caching_) {
       if (std::string what = client->Unsettled(); !what.empty()) return what;
     }
     if (prefixes_ != nullptr && !prefixes_->Unsettled().empty()) return prefixes_->Unsettled();
@@ -171,6 +182,7 @@ class Clients final : public Workload {
   ClientWorld* world_ = nullptr;
   std::vector<ClientWorld*> worlds_;
   std::vector<std::unique_ptr<Client>> clients_;
+  std::vector<std::unique_ptr<CachingClient>> caching_;
   std::unique_ptr<Users> users_;             // null in a run without authentication
   std::unique_ptr<PrefixClients> prefixes_;  // null in a run without read leases
   const std::vector<Violation> none_;
@@ -194,6 +206,7 @@ void Clients::BeginStalls() {
 
 void Clients::Count(Coverage& coverage) const {
   coverage.Merge(checked_);
+  for (const auto& client : caching_) client->Count(coverage);
   coverage.Add("operations", shared_.succeeded);
   coverage.Add("reads-repeated", shared_.repeated_reads);
   coverage.Add("outcomes-unknown", shared_.unknown_outcomes);
