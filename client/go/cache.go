@@ -101,7 +101,7 @@ func startCache(client *clientv3.Client, session *Session, settings cacheSetting
 	keys := prefixRange(settings.prefix)
 	c := &Cache{cacheSettings: settings, keys: keys, limit: limit, session: session, floor: session.addFloor(keys),
 		closed: client.Ctx().Done(), subscribers: map[*subscriber]bool{}}
-	f := &follower{cache: c, kv: clientv3.RetryKVClient(client),
+	f := &follower{cache: c, kv: clientv3.RetryKVClient(client), openTimeout: openTimeoutFirst,
 		watch: etcdserverpb.NewWatchClient(client.ActiveConnection())}
 	go func() {
 		f.run(context.WithValue(client.Ctx(), cacheCallKey{}, true))

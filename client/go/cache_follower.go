@@ -26,6 +26,9 @@ const (
 	// healthyAfter is how long a watch must last for the delays to start again from the first.
 	healthyAfter = 5 * time.Second
 
+	openTimeoutFirst = 5 * time.Second
+	openTimeoutLast  = 40 * time.Second
+
 	pageKeysFirst    = 32
 	pageKeysMax      = 4096
 	pageBytes        = 1 << 20
@@ -49,6 +52,8 @@ type follower struct {
 	// history names the history of the cache's contents. If it is empty, the next watch needs a list.
 	history  string
 	failures int
+	// openTimeout doubles while it expires, because an overloaded server gains nothing from new attempts.
+	openTimeout time.Duration
 }
 
 func (f *follower) run(ctx context.Context) {
@@ -89,10 +94,14 @@ func (f *follower) followOneWatch(ctx context.Context) error {
 	if f.history != "" {
 		start = f.cache.held.header.Revision + 1
 	}
-	watch, err := openWatch(ctx, cancel, f.watch, f.cache.keys, start)
+	watch, err := openWatch(ctx, cancel, f.watch, f.cache.keys, start, f.openTimeout)
+	if err == errOpenTimeout {
+		f.openTimeout = lesser(2*f.openTimeout, openTimeoutLast)
+	}
 	if err != nil {
 		return err
 	}
+	f.openTimeout = openTimeoutFirst
 	if f.cache.held != nil {
 		if err := f.checkCluster(&f.cache.held.header, watch.created); err != nil {
 			return err

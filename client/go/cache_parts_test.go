@@ -101,7 +101,7 @@ func TestResponsesRaiseTheFloorsOfTheirKeys(t *testing.T) {
 
 // simulateProver runs a prover for a minute in steps of 1 ms. A read answers at once with the number of
 // the step, and the watch is at watchAt(step).
-func simulateProver(watchAt func(step int64) int64) (oldest time.Duration, reads, requests int, stalledAt int64) {
+func simulateProver(roundTrip time.Duration, watchAt func(step int64) int64) (oldest time.Duration, reads, requests int, stalledAt int64) {
 	epoch := time.Unix(1000, 0)
 	prover, proven := newProver(time.Second, instantOf(epoch)), instantOf(epoch)
 	for step := int64(1); step <= 60000; step++ {
@@ -116,7 +116,7 @@ func simulateProver(watchAt func(step int64) int64) (oldest time.Duration, reads
 		if next.readRevision {
 			reads++
 			prover.takeAnswer(now, proof{since: instantOf(now.monotonic.Add(-proofBound(time.Second))),
-				header: &etcdserverpb.ResponseHeader{Revision: step}})
+				roundTrip: roundTrip, header: &etcdserverpb.ResponseHeader{Revision: step}})
 		}
 		if next.requestProgress {
 			requests++
@@ -127,15 +127,19 @@ func simulateProver(watchAt func(step int64) int64) (oldest time.Duration, reads
 }
 
 func TestTheProversSchedule(t *testing.T) {
-	oldest, reads, requests, stalledAt := simulateProver(func(step int64) int64 { return greater(step-5, 0) })
+	oldest, reads, requests, stalledAt := simulateProver(0, func(step int64) int64 { return greater(step-5, 0) })
 	if oldest > 810*time.Millisecond || reads <= 100 || reads >= 120 || requests > reads || stalledAt != 0 {
 		t.Error("a healthy watch:", oldest, reads, requests, stalledAt)
 	}
-	oldest, _, _, stalledAt = simulateProver(func(step int64) int64 { return step - 10000 })
+	oldest, _, _, stalledAt = simulateProver(0, func(step int64) int64 { return step - 10000 })
 	if oldest < 10*time.Second || oldest > 21*time.Second || stalledAt != 0 {
 		t.Error("a watch that lags by 10 s:", oldest, stalledAt)
 	}
-	_, _, requests, stalledAt = simulateProver(func(int64) int64 { return 0 })
+	_, reads, requests, stalledAt = simulateProver(time.Second, func(step int64) int64 { return step / 5000 })
+	if requests > reads+1 || stalledAt != 0 {
+		t.Error("a slow server:", reads, requests, stalledAt)
+	}
+	_, _, requests, stalledAt = simulateProver(0, func(int64) int64 { return 0 })
 	if requests < 3 || requests > 20 || stalledAt < 3000 || stalledAt > 3010 {
 		t.Error("a hung watch:", requests, stalledAt)
 	}

@@ -7,10 +7,11 @@ import (
 )
 
 const (
-	pendingProofsMax   = 4
-	progressRetryFirst = 10 * time.Millisecond
-	progressRetryLast  = time.Second
-	stallTimeout       = 3 * time.Second
+	pendingProofsMax = 4
+	progressRetryMin = 10 * time.Millisecond
+	progressRetryMax = time.Second
+	stallTimeoutMin  = 3 * time.Second
+	stallTimeoutMax  = 30 * time.Second
 	// wakeInMax lets a cache notice soon that the machine has slept, which timers do not count.
 	wakeInMax = time.Second
 )
@@ -33,10 +34,11 @@ type proof struct {
 type prover struct {
 	maxAge time.Duration
 
-	read     schedule
-	reading  bool
-	failures int
-	pending  []proof // These wait for the watch, and the oldest is first.
+	read      schedule
+	reading   bool
+	failures  int
+	roundTrip time.Duration // That of the last read.
+	pending   []proof       // These wait for the watch, and the oldest is first.
 
 	progress  schedule
 	requested int64 // The revision that the last new progress request was for.
@@ -70,8 +72,17 @@ func newProver(maxAge time.Duration, now instant) *prover {
 // interval leaves a fifth of the maximum age for the read and the progress request.
 func (p *prover) interval() time.Duration { return between(p.maxAge/2, p.maxAge/5*3) }
 
+// stallTimeout and progressRetry grow with the round trip, so that a fleet adds no load to a slow server.
+func (p *prover) stallTimeout() time.Duration {
+	return greater(stallTimeoutMin, 2*lesser(p.maxAge, stallTimeoutMax/2)) + 4*p.roundTrip
+}
+
+func (p *prover) progressRetry() time.Duration {
+	return greater(progressRetryMin, lesser(p.maxAge/20, progressRetryMax/4)) + 2*p.roundTrip
+}
+
 func (p *prover) takeAnswer(now instant, answer proof) {
-	p.reading = false
+	p.reading, p.roundTrip = false, answer.roundTrip
 	if answer.err != nil {
 		p.read = schedule{now, backoff(p.failures, retryDelayFirst, lesser(p.interval(), retryDelayLast))}
 		p.failures++
@@ -96,7 +107,7 @@ func (p *prover) step(now instant, revision, floor int64) (next proverStep) {
 		proven := p.pending[0]
 		next.proven, p.pending = &proven, p.pending[1:]
 	}
-	next.stalled = len(p.pending) > 0 && p.moved.ageAt(now) > stallTimeout
+	next.stalled = len(p.pending) > 0 && p.moved.ageAt(now) > p.stallTimeout()
 	next.wakeIn = wakeInMax
 
 	if !p.reading && p.read.remaining(now) <= 0 {
@@ -120,9 +131,9 @@ func (p *prover) step(now instant, revision, floor int64) (next proverStep) {
 func (p *prover) isProgressDue(now instant, needed int64) bool {
 	switch {
 	case p.revision >= p.requested:
-		p.requested, p.progress = needed, schedule{now, progressRetryFirst}
+		p.requested, p.progress = needed, schedule{now, p.progressRetry()}
 	case p.progress.remaining(now) <= 0:
-		p.progress = schedule{now, lesser(2*p.progress.delay, progressRetryLast)}
+		p.progress = schedule{now, greater(p.progressRetry(), lesser(2*p.progress.delay, progressRetryMax))}
 	default:
 		return false
 	}

@@ -14,10 +14,9 @@ import (
 	"google.golang.org/grpc/metadata"
 )
 
-const (
-	historyKey       = "coppice-history"
-	watchOpenTimeout = 5 * time.Second
-)
+const historyKey = "coppice-history"
+
+var errOpenTimeout = errors.New("no server created the watch in time")
 
 // cacheWatch is a cache's watch, on a stream of its own. It ends with the context that opened it.
 // etcd's client would hide a break, and resume the watch in another history.
@@ -38,12 +37,12 @@ type watchResult struct {
 // openWatch returns once the watch is created. A start of 0 means after the current revision. The
 // creation is linearizable, so the history's name is current. Opening a stream also logs in again.
 func openWatch(ctx context.Context, cancel func(), client etcdserverpb.WatchClient, keys keyRange,
-	start int64) (*cacheWatch, error) {
-	timeout := time.AfterFunc(watchOpenTimeout, cancel)
+	start int64, timeLimit time.Duration) (*cacheWatch, error) {
+	timeout := time.AfterFunc(timeLimit, cancel)
 	w := &cacheWatch{responses: make(chan watchResult)}
 	err := w.create(ctx, client, &etcdserverpb.WatchCreateRequest{Key: keys.key, RangeEnd: keys.end, StartRevision: start})
 	if !timeout.Stop() {
-		return nil, fmt.Errorf("no server created the watch within %v", watchOpenTimeout)
+		return nil, errOpenTimeout
 	}
 	if err != nil {
 		return nil, err
