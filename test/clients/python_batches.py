@@ -139,6 +139,16 @@ class Batches(unittest.IsolatedAsyncioTestCase):
             call.answer()
         await asyncio.gather(*callers)
 
+    async def test_many_gathered_reads_leave_before_the_previous_callers_run(self):
+        call, (caller, _) = await self.batch(b"a", b"b")
+        for i in range(40):
+            self.read(b"%d" % i)
+        await settle()
+        call.answer()
+        while not self.sent:
+            await asyncio.sleep(0)
+        self.assertEqual((len(self.sent[0].keys), caller.done()), (40, False))
+
     async def test_a_full_batch_leaves_at_once(self):
         for i in range(200):
             self.read(b"%d" % i)

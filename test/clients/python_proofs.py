@@ -154,6 +154,14 @@ class Proofs(Case):
         self.receive(watched(20))
         self.assertEqual((self.read(1), self.response.header), ([b"old"], header(20)))
 
+    def test_a_slow_server_gets_no_more_progress_requests(self):
+        self.load()
+        self.advance()
+        self.advance(0.2)
+        self.answer(ranged(20))
+        self.advance(0.25)
+        self.assertEqual(self.progress, 1)
+
     def test_an_event_that_progress_has_overtaken_is_not_lost(self):
         self.load()
         self.receive(watched(20))

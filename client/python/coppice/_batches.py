@@ -13,6 +13,7 @@ from ._session import Read, Session
 from ._terms import Terms
 
 WRITE_OFF_S = 0.02  # after which a call no longer holds up the next
+_WORTH_A_CALL = 32  # That many gathered reads do not wait for the callers of the previous batch to join them.
 
 _Key = tuple[Terms, bool, bool]  # Reads share a call if they agree in metadata, `serializable` and use of the session.
 
@@ -152,7 +153,7 @@ class Batcher:
             batch.release()
             return
         following = self._lanes[key] = _Lane(time.monotonic())
-        batch.task = self._loop.create_task(self._send(key, batch))
+        batch.task = self._loop.create_task(self._send(key, following, batch))
         self._sent[batch.task] = batch
         # A task that is canceled before it starts runs no `finally`. This also runs after the woken callers, whose
         # next reads therefore leave together.
@@ -162,7 +163,7 @@ class Batcher:
         self._sent.pop(task).release()
         self._flush(key, lane)
 
-    async def _send(self, key: _Key, batch: _Batch) -> None:
+    async def _send(self, key: _Key, lane: _Lane, batch: _Batch) -> None:
         terms, _, in_session = key
         txn, last = self._rpc.TxnRequest(), max(deadline for _, _, deadline in batch.callers)
         try:
@@ -176,6 +177,9 @@ class Batcher:
             self._sizes.failed(time.monotonic(), len(batch.callers), str(error))
             return
         self._sizes.answered(len(batch.callers), response.ByteSize())
+        if lane.batch and len(lane.batch.callers) >= _WORTH_A_CALL:
+            self._flush(key, lane)
+            await asyncio.sleep(0)  # gRPC then sends that call first, and the server works while these callers run.
         header = response.header
         for (_, future, _), result in zip(batch.callers, response.responses):
             if not future.done():

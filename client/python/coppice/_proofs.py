@@ -6,7 +6,7 @@ import random
 _BOUND_SHARE = 0.2  # of the maximum age, for the staleness of a proof's read
 _INTERVAL_SHARES = 0.5, 0.6  # The rest of the maximum age is left for round trips.
 _PENDING_MAX = 8
-_PROGRESS_PAUSES_S = 0.02, 1.0  # after a request whose answer was too low or has not come
+_PAUSE_SHARE = 0.05  # of the maximum age, before a progress request is repeated; the pause then doubles
 _PATIENCE_S = 0.01, 0.25  # beyond the last round trip, and at most
 STALL_S = 5.0
 
@@ -23,7 +23,7 @@ class Proofs:
         self._pending: list[tuple[float, int]] = []
         self._begun = 0.0
         self._asked_for = 0  # the revision that the last progress request was to reach
-        self._pause = _PROGRESS_PAUSES_S[0]
+        self._round_trip = self._pause = 0.0
         self.bound_us = int(max_age * _BOUND_SHARE * 1e6)
         self.patience = _PATIENCE_S[0]
         self.read_at = -math.inf
@@ -36,7 +36,8 @@ class Proofs:
 
     def finish(self, now: float, revision: int) -> None:
         self.read_at = self._begun + self._max_age * self._rng.uniform(*_INTERVAL_SHARES)
-        self.patience = min(_PATIENCE_S[0] + now - self._begun, _PATIENCE_S[1])
+        self._round_trip = now - self._begun
+        self.patience = min(_PATIENCE_S[0] + self._round_trip, _PATIENCE_S[1])
         self._pending[_PENDING_MAX - 1:] = [(self._begun - self.bound_us / 1e6, revision)]
         self.stalled_at = min(self.stalled_at, now + STALL_S)
 
@@ -60,9 +61,10 @@ class Proofs:
         """Returns whether to request progress now. Only one request is outstanding, unless its answer is overdue."""
         needed = max([floor, *(each for _, each in self._pending)])
         if revision >= min(needed, self._asked_for):
-            self._asked_for, self._pause, self.progress_at = 0, _PROGRESS_PAUSES_S[0], math.inf
+            self._asked_for, self._pause, self.progress_at = 0, 0.0, math.inf
         if revision >= needed or self._asked_for and now < self.progress_at:
             return False
+        # A slow server must not get more requests than a fast one.
+        self._pause = min(max(2 * self._pause, 2 * self._round_trip, self._max_age * _PAUSE_SHARE), STALL_S / 2)
         self._asked_for, self.progress_at = needed, now + self._pause
-        self._pause = min(2 * self._pause, _PROGRESS_PAUSES_S[1], self._max_age * _BOUND_SHARE)
         return True
