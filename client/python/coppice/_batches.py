@@ -108,6 +108,8 @@ class Batcher:
                     scope.record(batch.reads.served)
                 return response
             timeout, now = time_left(timeout, now), time.monotonic()
+            if timeout is not None and timeout <= 0:
+                timeout = -1  # gRPC rounds deadlines up, and would still send a call whose deadline has just passed.
         lane = _Lane(now)
         self._lanes.setdefault(key, lane)
         try:
