@@ -5,8 +5,8 @@ Without options it replaces docs/benchmarks.md, its plot, the README's figures a
 --redo, --update and --redraw. With any option that changes what is measured, it writes them to --out or a new temporary
 folder. It saves after each row, goes on after a failure, and then exits with status 1.
 
-The sections about a fleet of agents and about profile-guided optimization have saved runs of their own, which only
---fleet and --pgo replace.
+The sections about a fleet of agents, fast reads and profile-guided optimization have saved runs of their own, which
+only --fleet, --fast-reads and --pgo replace.
 
 COPPICE_BIN_DIR names Coppice's programs, and COPPICE_ETCD etcd's. Needs Go.
 """
@@ -25,7 +25,7 @@ from pathlib import Path
 from measure import clients, results
 from measure.rounds import FAILURES, Json, progress
 from measure.systems import BIN, etcd
-from scenarios import breadth_pages, fleet_section, pages
+from scenarios import breadth_pages, fast_reads, fleet_section, pages
 from scenarios.rows import ORDER, ROWS, SCALE_OUT, SECTIONS, abridged
 from scenarios.runner import Runner
 from scenarios.setups import Plan
@@ -57,6 +57,8 @@ def parse() -> tuple[argparse.Namespace, Plan]:
     what("--resume", action="store_true", help="measure the saved run's missing and failed rows, on any machine")
     what("--redraw", action="store_true", help="write the pages from the saved run, without measuring")
     what("--fleet", action="store_true", help="measure only the fleet's section, which takes 12 minutes")
+    what("--fast-reads", action="store_true", help="measure only the client packages' batching and cache; "
+         f"{fast_reads.PLAN.rounds} rounds of {fast_reads.PLAN.seconds} s take about ten minutes")
     what("--pgo", action="store_true", help="measure only the gain of profile-guided optimization over the plain "
          f"build in --against; {PGO.rounds} rounds with reads of {PGO.seconds} s take five minutes")
     add("--out", type=Path, metavar="DIR", help="write below this folder, in the checkout's layout")
@@ -74,13 +76,16 @@ def parse() -> tuple[argparse.Namespace, Plan]:
              if (value := getattr(args, field.name, None)) is not None}
     if args.against:
         given["against"] = os.path.abspath(args.against)
-    plan = dataclasses.replace(QUICK if args.quick else PGO if args.pgo else Plan(), **given)
+    usual = PGO if args.pgo else fast_reads.PLAN if args.fast_reads else Plan()
+    plan = dataclasses.replace(QUICK if args.quick else usual, **given)
     if not (min(plan.rounds, plan.seconds, plan.low_rate, plan.high_rate, args.minutes) > 0 and 0 <= plan.cap <= 1):
         parser.error("numbers must be positive, and --cap at most 1")
     if (args.redo or args.resume or args.redraw) and (args.quick or set(given) - {"cap"}):
         parser.error("--redo, --update, --resume and --redraw keep the plan of the saved run")
     if args.fleet and (given or args.quick and not args.out):
         parser.error("--fleet has fixed sizes, and with --quick it needs --out")
+    if args.fast_reads and (set(given) - {"rounds", "seconds"} or plan != usual and not args.out):
+        parser.error("--fast-reads can change only --rounds, --seconds and --quick, and then needs --out")
     if args.pgo and not args.against:
         parser.error("--pgo needs --against with the plain programs, such as build/bin")
     if args.pgo and not args.out and (args.quick or not results.optimized(BIN) or results.optimized(args.against)):
@@ -135,6 +140,21 @@ def measure_fleet(root: Path, quick: bool) -> int:
     return 1 if run["failures"] else 0
 
 
+def measure_fast_reads(root: Path, plan: Plan) -> int:
+    """Like `measure_fleet`, but only a complete run replaces the saved one, because the README quotes it."""
+    try:
+        others = json.loads((root / pages.RESULTS / "run.json").read_bytes())
+        run = fast_reads.measure(plan)
+    except (*FAILURES, KeyboardInterrupt) as error:
+        sys.exit(f"benchmarks.py: {str(error) or 'interrupted'}")
+    print(pages.fast_reads_section(run), flush=True)
+    if failed := [name for name, row in run["rows"].items() if row["failures"]]:
+        sys.exit(f"benchmarks.py: {', '.join(failed)} failed, so nothing was saved")
+    results.write(root / pages.FAST_READS_RUN, results.to_json(run))
+    pages.write_pages(others, root)
+    return 0
+
+
 def measure_pgo(root: Path, plan: Plan) -> int:
     """Like `measure_fleet`, but only a complete run replaces the saved one, because the README quotes it."""
     try:
@@ -158,6 +178,8 @@ def main() -> int:
     clients.raise_file_limit()
     if args.fleet:
         return measure_fleet(args.out or ROOT, args.quick)
+    if args.fast_reads:
+        return measure_fast_reads(args.out or ROOT, plan)
     if args.pgo:
         return measure_pgo(args.out or ROOT, plan)
     names = [] if args.redraw else args.redo or args.only or ORDER

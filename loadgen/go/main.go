@@ -23,6 +23,7 @@ import (
 const usage = `usage: go-driver SCENARIO --target ADDR[,ADDR] [options]
 scenarios
   put | range   puts or reads of single keys
+  get           reads of single keys, with so little other work that it can measure a cached read
   batch         transactions of 100 gets
   list | pages  reads of all --keys, in one range or in pages of 500
   fill          transactions of 100 puts, which cover --keys in a scattered order
@@ -69,6 +70,11 @@ type options struct {
 	user        string
 	tls         transport.TLSInfo
 	processes   []process
+	packaged    bool
+	batching    bool
+	cache       time.Duration
+	bound       time.Duration
+	busy        bool
 }
 
 func (o *options) setProcesses(text string) error {
@@ -116,6 +122,11 @@ func (o *options) flags() *flag.FlagSet {
 	flags.StringVar(&o.ctl, "ctl", "", "etcdctl or coppicectl, for the features that run commands")
 	flags.StringVar(&o.utl, "utl", "", "etcdutl or coppicectl, likewise")
 	flags.StringVar(&o.folder, "folder", "", "for those commands' files; the caller removes it")
+	flags.BoolVar(&o.packaged, "package", false, "create the clients with Coppice's package")
+	flags.BoolVar(&o.batching, "batching", false, "with --package: batch the reads")
+	flags.DurationVar(&o.cache, "cache", 0, "with --package: each client caches --prefix, with this maximum age")
+	flags.DurationVar(&o.bound, "bound", time.Second, "maximum staleness of get's bounded reads")
+	flags.BoolVar(&o.busy, "busy", false, "the first client also renews a lease, and writes and reads another key")
 	flags.StringVar(&o.user, "user", "", "NAME:PASSWORD")
 	flags.StringVar(&o.tls.TrustedCAFile, "cacert", "", "the servers' CA, which turns TLS on")
 	flags.StringVar(&o.tls.CertFile, "cert", "", "the client's certificate")
@@ -147,6 +158,10 @@ func (o *options) validate() error {
 		return errors.New("fan-out needs --watchers, one client and no --rate")
 	case (o.scenario == "watch-delay") != (o.writeTo != ""):
 		return errors.New("watch-delay and --write-to need each other")
+	case (o.batching || o.cache != 0) && !o.packaged:
+		return errors.New("--batching and --cache need --package")
+	case o.scenario == "get" && o.consistency == "leased":
+		return errors.New("get has no leased reads")
 	case o.duration <= 0 || o.timeout <= 0:
 		return errors.New("--duration and --timeout must be positive")
 	case o.warmup < 0 || o.operations < 0 || o.rate < 0 || o.pause < 0:

@@ -7,6 +7,7 @@ import (
 	"os"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"syscall"
 	"time"
 	"unsafe"
@@ -16,6 +17,9 @@ const errorKindsMax = 20
 
 // lagSeries times the requests of watch-delay a second way, so it adds none to the totals.
 const lagSeries = "watch-lag"
+
+// untimedSeries has no latencies.
+const untimedSeries = "untimed"
 
 type series struct {
 	Name      string           `json:"name"`
@@ -54,12 +58,14 @@ type result struct {
 	Series            []*series    `json:"series"`
 	Errors            []errorCount `json:"errors"`
 	CPU               []cpuUse     `json:"cpu"`
+	Caches            *cacheCounts `json:"caches,omitempty"`
 }
 
 // A meter counts the requests that succeed between begin and end, and the CPU time of that period.
 // Errors and wrong replies count at any time. It is safe for concurrent use.
 type meter struct {
 	processes []process
+	untimed   atomic.Int64 // the successes of untimedLoop, which cannot afford the mutex
 
 	mutex         sync.Mutex // guards the rest
 	measuring     bool
@@ -99,6 +105,7 @@ func (m *meter) begin() {
 	defer m.mutex.Unlock()
 	m.measuring, m.began, m.before = true, time.Now(), m.cpuTimes()
 	m.lastSuccess = m.began
+	m.untimed.Store(0)
 }
 
 func (m *meter) closeGap() {
@@ -111,6 +118,9 @@ func (m *meter) end() {
 	defer m.mutex.Unlock()
 	m.measuring, m.ended, m.after = false, time.Now(), m.cpuTimes()
 	m.closeGap()
+	if count := m.untimed.Load(); count > 0 {
+		m.series[untimedSeries] = &series{Name: untimedSeries, OK: int(count)}
+	}
 }
 
 func (m *meter) add(name string, latency time.Duration, err error) {

@@ -30,6 +30,7 @@ type workload struct {
 	leases   []clientv3.LeaseID // constant during the load
 	watches  watches
 	delays   delays
+	names    []string       // of all keys, for get; constant during the load
 	inFlight sync.WaitGroup // the requests of an open loop
 }
 
@@ -55,7 +56,7 @@ var requests = map[string]func(*workload, context.Context, *clientv3.Client) err
 	},
 	"batch": (*workload).batch, "fill": (*workload).fill, "pages": (*workload).pages,
 	"watch-open": (*workload).openWatch, "fan-out": (*workload).checkWatches, "keepalive": (*workload).keepAlive,
-	"watch-delay": (*workload).awaitEvent, "update": (*workload).update,
+	"watch-delay": (*workload).awaitEvent, "update": (*workload).update, "get": (*workload).get,
 }
 
 // send calls a request's function with the deadline of --timeout.

@@ -93,7 +93,7 @@ func connect(w *workload) ([]*clientv3.Client, error) {
 		if w.saveReply != "" {
 			config.DialOptions = []grpc.DialOption{grpc.WithChainUnaryInterceptor(saveReplies(w.saveReply))}
 		}
-		if clients[i], err = clientv3.New(config); err == nil {
+		if clients[i], err = w.newClient(config); err == nil {
 			err = w.send(clients[i], (*workload).firstRequest)
 		}
 		if err != nil {
@@ -106,6 +106,8 @@ func connect(w *workload) ([]*clientv3.Client, error) {
 // prepare opens the watches or grants the leases that the scenario needs.
 func prepare(w *workload, clients []*clientv3.Client) error {
 	switch w.scenario {
+	case "get":
+		return w.prepareGets(clients)
 	case "fan-out":
 		return inParallel(w.watchers, func(i int) error { return w.send(clients[i%len(clients)], (*workload).openWatch) })
 	case "watch-delay":
@@ -200,6 +202,8 @@ func measure(w *workload, clients []*clientv3.Client) *result {
 	load := closedLoop
 	if w.rate > 0 {
 		load = openLoop
+	} else if w.scenario == "get" {
+		load = untimedLoop
 	}
 	load(w, clients, m, func() bool { return !over.Load() })
 	if w.untilEOF {
@@ -220,6 +224,9 @@ func run(o *options) (*result, error) {
 		return nil, err
 	}
 	found := measure(w, clients)
+	if found.Caches, err = w.cacheCounts(clients); err != nil {
+		return nil, err
+	}
 	if err := w.send(clients[0], (*workload).checkWatches); err != nil {
 		return nil, err
 	}

@@ -1,6 +1,7 @@
-"""Runs the clients: etcd's Go client (loadgen/go), coppice-loadgen and etcd's `benchmark`. Also starts the floor.
+"""Runs the clients: etcd's Go client (loadgen/go), aetcd (loadgen/python), coppice-loadgen and etcd's `benchmark`.
+Also starts the floor.
 
-The first two return a result in the format of `coppice-loadgen run --json`.
+The first three return a result in the format of `coppice-loadgen run --json`.
 """
 
 import contextlib
@@ -42,7 +43,8 @@ def output_of(command: Sequence[object], timeout_s: float = SETUP_LIMIT_S, cwd: 
 
 
 def built(name: str, sources: Sequence[Path], command: Sequence[str]) -> str:
-    """Returns the program that the command writes to `out`. It is cached until its sources change."""
+    """Returns the program that the command writes to `out`, in a copy of the folder that has all the sources. It is
+    cached until they change."""
     digest = hashlib.sha256(b"".join(path.read_bytes() for path in sources)).hexdigest()[:16]
     program = Path(etcd.cache_dir()) / f"{name}-{digest}"
     if not program.exists():
@@ -51,8 +53,11 @@ def built(name: str, sources: Sequence[Path], command: Sequence[str]) -> str:
         print(f"building {name}", file=sys.stderr, flush=True)
         program.parent.mkdir(parents=True, exist_ok=True)
         with tempfile.TemporaryDirectory(dir=program.parent) as folder:
+            top = os.path.commonpath([path.parent for path in sources])
             for path in sources:
-                shutil.copy(path, folder)
+                copy = Path(folder, path.relative_to(top))
+                copy.parent.mkdir(parents=True, exist_ok=True)
+                shutil.copy(path, copy)
             output_of(command, 1800, folder)
             os.replace(os.path.join(folder, "out"), program)
     return str(program)
@@ -60,8 +65,22 @@ def built(name: str, sources: Sequence[Path], command: Sequence[str]) -> str:
 
 @functools.cache
 def go_driver() -> str:
-    sources = sorted(path for path in (SOURCES / "go").iterdir() if path.suffix in (".go", ".mod"))
-    return built("go-driver", sources, ["go", "build", "-mod=mod", "-buildvcs=false", "-o", "out", "."])
+    paths = (*(SOURCES / "go").iterdir(), *(SOURCES.parent / "client" / "go").rglob("*"))
+    return built("go-driver", sorted(path for path in paths if path.suffix in (".go", ".mod", ".s")),
+                 ["go", "build", "-C", "loadgen/go", "-mod=mod", "-buildvcs=false", "-trimpath", "-o", "../../out"])
+
+
+@functools.cache
+def aetcd_python() -> str:
+    """Returns a Python that has aetcd. It is kept in a virtual environment beside the built programs."""
+    folder = Path(etcd.cache_dir(), "aetcd")
+    python, installed = str(folder / "bin" / "python3"), folder / ".installed"
+    if not installed.exists():
+        print("installing aetcd", file=sys.stderr, flush=True)
+        output_of([sys.executable, "-m", "venv", "--clear", folder])
+        output_of([python, "-m", "pip", "install", "aetcd>=1.0,<2"], 1800)
+        installed.touch()
+    return python
 
 
 @functools.cache
@@ -116,6 +135,10 @@ def run_go(scenario: str, system: System, *options: object, seconds: float = 0, 
     """etcd has no bounded reads, so it gets serializable ones."""
     words = ["serializable" if word == "bounded" and system.is_etcd else word for word in options]
     return run_client([go_driver(), scenario, *system.client_flags()], system, words, seconds, warmup)
+
+
+def run_python(system: System, *options: object, seconds: float, warmup: float) -> Json:
+    return run_client([aetcd_python(), SOURCES / "python" / "aetcd_driver.py"], system, options, seconds, warmup)
 
 
 def run_go_during(action: Callable[[], object], scenario: str, system: System, *options: str, warmup: float) -> Json:
@@ -180,4 +203,5 @@ def sample_of(result: Json, units: int = 1) -> Sample:
     for use in result["cpu"]:
         for name in ("client_us",) if use["name"] == "loadgen" else ("cpu_us", f"{use['name']}_us"):
             sample[name] = sample.get(name, 0) + use["us_per_request"] / units
-    return sample | {f"{name}_ms": result["series"][0]["latency_us"][name] / 1000 for name in ("p50", "p99")}
+    return sample | {f"{name}_ms": series["latency_us"][name] / 1000
+                     for series in result["series"][:1] for name in ("p50", "p99")}

@@ -13,7 +13,7 @@ from measure.tables import number, quotient, table
 from scale_out import benchmark, results_page
 from scale_out.plan import counted
 
-from . import breadth_pages, fleet_section, joining, losses, scale_out_sections
+from . import breadth_pages, fast_reads_pages, fleet_section, joining, losses, scale_out_sections
 from .cells import both, brief, compared, figure, is_worse, label, ratio, relative, rounds_of
 from .rows import ROWS, SCALE_OUT, abridged, names_in
 from .setups import ROUND_TRIP_MS
@@ -21,6 +21,7 @@ from .setups import ROUND_TRIP_MS
 RESULTS = Path("results", "benchmarks")
 CORES_RUN = RESULTS / "cores" / "run.json"  # from read-scale-out --only cores --name benchmarks/cores
 FLEET_RUN = RESULTS / "fleet" / "run.json"  # from benchmarks.py --fleet
+FAST_READS_RUN = RESULTS / "fast-reads" / "run.json"  # from benchmarks.py --fast-reads
 PGO_RUN = RESULTS / "pgo" / "run.json"  # from benchmarks.py --pgo
 BREADTH_PAGE = RESULTS / "breadth.md"
 README_PART = re.compile(r"(?<=<!-- loadgen/benchmarks.py writes from here -->\n).*?(?=<!-- to here -->)", re.S)
@@ -108,6 +109,12 @@ def pgo_section(pgo: Json) -> str:
         "rounds": pgo["plan"]["rounds"], "seconds": f"{pgo['plan']['seconds']:g}"}).rstrip()
 
 
+def fast_reads_section(fast: Json | None) -> str:
+    if not fast:
+        return fast_reads_pages.NOT_MEASURED
+    return (SMOKE * (fast["plan"]["scale"] < 1) + filled("fast_reads.md.in", fast_reads_pages.fields(fast))).strip()
+
+
 def updates(run: Json) -> str:
     """Names the sections and rows that were measured with other programs or on another machine."""
     updated: dict[str, list[str]] = {}
@@ -154,7 +161,7 @@ def warnings(run: Json) -> str:
     return text
 
 
-def summary(run: Json) -> str:
+def summary(run: Json, fast: Json | None = None) -> str:
     """Returns the README's table."""
     def source(name: str) -> str:
         own = run["rows"].get(name, {}).get("provenance")
@@ -162,13 +169,13 @@ def summary(run: Json) -> str:
 
     return table(["On real cores", "Coppice", run["peer"], "Ratio", "Better is", "Layout"],
                  [[text + source(name), *brief(run, name, value), "Higher" if value == "per_s" else "Lower", layout]
-                  for text, name, value, layout in HEADLINES])
+                  for text, name, value, layout in HEADLINES] + fast_reads_pages.headlines(fast, run["peer"]))
 
 
 def tables(run: Json) -> Json:
     head = ["Measurement", "Coppice", "etcd", "Ratio"]
     return {
-        "summary": summary(run), "losses": losses.section(run),
+        "losses": losses.section(run),
         "requests": table(["Request", "Coppice, per s", "etcd, per s", "Ratio", "Coppice, CPU µs", "etcd, CPU µs",
                            "Ratio"],
                           [[label(run, name), *brief(run, name, "per_s"), *brief(run, name, "cpu_us")]
@@ -188,7 +195,7 @@ def tables(run: Json) -> Json:
             for text, value in (("Read, p50", "p50_ms"), ("Read, p99", "p99_ms"), ("Write, p50", "write_ms"))])}
 
 
-def fields(run: Json, cores: Json | None, pgo: Json | None, fleet: Json | None) -> Json:
+def fields(run: Json, cores: Json | None, pgo: Json | None, fleet: Json | None, fast: Json | None) -> Json:
     """Returns what the templates may name. The other arguments are the saved runs of those parts."""
     counts = round_counts(run) or [0]
     light = [found for name in names_in("latency") if (found := relative(run, name, "cpu_us"))]
@@ -202,6 +209,8 @@ def fields(run: Json, cores: Json | None, pgo: Json | None, fleet: Json | None) 
         "cores": run["machine"]["cores"], "seconds": f"{run['plan']['seconds']:g}", "round_trip": ROUND_TRIP_MS,
         "rounds": " to ".join(map(str, sorted({counts[0], counts[-1]}))), "cycles": joining.CYCLES,
         "loops": f"{number(relative(run, 'read-loops', 'cpu_us'), 2)} times", "standalone_losses": losses.sentence(run),
+        "summary": summary(run, fast), "fast_reads": fast_reads_section(fast),
+        "fast_reads_note": fast_reads_pages.readme_note(fast),
         "fleet": fleet_section.text(fleet), "breadth": breadth_pages.sections(run),
         "samples": rounds_sentence(run, fleet), "disk_rounds": counted(len(rounds_of(run, "disk-writes")), "round")}
 
@@ -245,7 +254,7 @@ def write_pages(run: Json, root: Path) -> None:
         if cores := saved(root / CORES_RUN):
             cores = scale_out_sections.without_baseline(cores)
             results.write((root / CORES_RUN).with_name("README.md"), results_page.page(cores, ()))
-        found = fields(run, cores, saved(root / PGO_RUN), saved(root / FLEET_RUN))
+        found = fields(run, cores, saved(root / PGO_RUN), saved(root / FLEET_RUN), saved(root / FAST_READS_RUN))
         results.write(root / "docs" / "benchmarks.md", filled("benchmarks.md.in", found))
         if readme.exists():
             parts = (f"\n{filled(template, found)}\n" for template in README_TEMPLATES)

@@ -1,0 +1,92 @@
+"""Turns a run of fast_reads.py into its section of the manual, and its rows in the README."""
+
+import math
+
+from measure import results
+from measure.rounds import Json, median, ratios, values
+from measure.stats import summarize
+from measure.tables import number, quotient, spread, table
+
+from . import fast_reads
+from .cells import bold_if_worse, figure, middle, rounds_of
+
+NOT_MEASURED = "This section has no saved run. `loadgen/benchmarks.py --fast-reads` measures it."
+README_NOTE = ("\nThe last two rows compare our Go package's [fast reads](docs/using/fast-reads.md) with etcd's own "
+               "client, for 1,000 callers on one connection.\nBoth options also work with etcd, which serves {} "
+               "reads/s with our batching. {}.")
+LAYOUT = "3 voters, 1 learner, 1 proxy; 3 etcd members"
+# Each line has its text, its comparison, the side with the option, the control, and the control's description.
+BATCHING = (("Go, 1,000 callers", "go", "batching", "package", "The package without batching"),
+            ("The same", "go", "batching", "etcd", "etcd with its own client"),
+            ("The same", "go", "batching", "etcd-batching", "etcd with our batching"),
+            ("Go, 100 clients of 10 callers", "go-clients", "batching", "package", "The package without batching"),
+            ("Go, one caller", "go-alone", "batching", "package", "The package without batching"),
+            ("Python, one task", "python-alone", "batching", "package", "The package without batching"),
+            ("Python, 200 tasks", "python", "batching", "plain", "Plain aetcd"))
+CACHED = (("Go, 1,000 callers", "go-cache", "cache", "package", "Bounded reads at the proxy"),
+          ("The same", "go-cache", "cache", "etcd", "Serializable reads at etcd, with its own client"),
+          ("Python, one task, a block for each read", "python-cache", "cache", "plain", "Plain aetcd"),
+          ("Python, one task, one block for all reads", "python-cache", "one-block", "plain", "Plain aetcd"))
+# The README's rows: the text, comparison, side and figure. The control is etcd with its own client.
+HEADLINES = (("Linearizable reads/s of one Go client, with batching", "go", "batching", "per_s"),
+             ("Client CPU per bounded read, with a cache, µs", "go-cache", "cache", "client_us"))
+
+
+def ratio(run: Json, name: str, value: str, side: str, control: str, ranged: bool = False) -> str:
+    """Divides the medians. `ranged` adds the lowest and the highest ratio of a round."""
+    rounds = rounds_of(run, name)
+    found = quotient(*(median(values(rounds, each, value)) for each in (side, control)))
+    each, noise = summarize(ratios(rounds, value, side, control)), summarize(values(rounds, control, value))
+    if not (each and noise):
+        return "-"
+    digits = 3 if ranged else 2
+    return (bold_if_worse(f"{number(found, digits)}x", found, value)
+            + f" ({number(each.low, digits)} to {number(each.high, digits)})" * ranged
+            + ", inconclusive" * noise.inconclusive)
+
+
+def percent(value: float) -> str:
+    """Rounds down, so that only a run without misses shows 100%."""
+    return f"{math.floor(10 * value) / 10:g}%"
+
+
+def hits(run: Json, name: str, side: str) -> str:
+    return spread(values(rounds_of(run, name), side, "hits"), percent)
+
+
+def compared(run: Json, lines: tuple[tuple[str, str, str, str, str], ...], value: str, *others: str) -> list[list[str]]:
+    return [[text, against, middle(run, name, side, value), middle(run, name, control, value),
+             ratio(run, name, value, side, control, ranged=True),
+             *(" / ".join(middle(run, name, each, other) for each in (side, control)) for other in others)]
+            for text, name, side, control, against in lines]
+
+
+def fields(run: Json) -> Json:
+    """Returns what the section's template may name."""
+    plan = fast_reads.Plan(**run["plan"])
+    return {
+        "batching": table(["Callers", "Control", "With batching, per s", "Control, per s", "Ratio", "Client CPU, µs",
+                           "Server CPU, µs"], compared(run, BATCHING, "per_s", "client_us", "cpu_us")),
+        "cached": table(["Callers", "Control", "With the cache, µs", "Control, µs", "Ratio", "Reads/s"],
+                        compared(run, CACHED, "client_us", "per_s")),
+        "caches": table(["Connected to", "Servers, cores", "Clients, cores", "Hits"], [
+            [text, figure(run, "caches", side, "cores"), middle(run, "caches", side, "client_cores"),
+             hits(run, "caches", side)]
+            for side, text in (("proxy", "The proxy"), ("learner", "The learner"), ("etcd", "etcd's three members"))]),
+        "hits": table(["Client", "Hits"], [[side.capitalize(), hits(run, "hits", side)] for side in ("go", "python")]),
+        "keys": f"{plan.scaled(fast_reads.KEYS.count):,}", "flags": plan.scaled(fast_reads.FLAGS.count),
+        "count": f"{plan.scaled(fast_reads.CACHES):,}", "max_age": fast_reads.MAX_AGE_S, "rate": fast_reads.HIT_RATE,
+        "caches_max_age": fast_reads.CACHES_MAX_AGE_S, "rounds": plan.rounds, "seconds": f"{plan.seconds:g}",
+        "peer": run["peer"], "aetcd": run["aetcd"], "provenance": results.describe(run)}
+
+
+def headlines(run: Json | None, peer: str) -> list[list[str]]:
+    """Returns the README's rows, or none without a run. `peer` heads their column for etcd."""
+    return [[text, middle(run, name, side, value),
+             middle(run, name, "etcd", value) + f" ({run['peer']})" * (run["peer"] != peer),
+             ratio(run, name, value, side, "etcd"), "Higher" if value == "per_s" else "Lower", LAYOUT]
+            for text, name, side, value in HEADLINES] if run else []
+
+
+def readme_note(run: Json | None) -> str:
+    return README_NOTE.format(middle(run, "go", "etcd-batching", "per_s"), results.describe_build(run)) if run else ""
