@@ -7,7 +7,7 @@ from pathlib import Path
 
 from measure import clients, rounds, stats, tables
 from rehearsal import steps
-from scenarios import breadth, breadth_pages, cells, fleet_section, losses, pages, rows
+from scenarios import breadth, breadth_pages, cells, fast_reads, fast_reads_pages, fleet_section, losses, pages, rows
 from scenarios.setups import Plan
 
 STEADY, NOISY = [10, 11, 12, 13, 20], [10, 11, 12, 13, 21]
@@ -218,6 +218,46 @@ class Fleet(unittest.TestCase):
         found["provenance"] = saved(pages.FLEET_RUN)
         self.assertIn("| etcd 3.7.1 | 1,000 of 1,000 | 2,000 | 1.5 |",
                       fleet_section.quiet_part({"peer": "etcd 3.7.1", "quiet": [found]})[1])
+
+
+class FastReads(unittest.TestCase):
+    @staticmethod
+    def run_with(**changed):
+        """Every figure is 10, except in the sides of the comparison `go` that are named."""
+        def sample(name, side, turn):
+            value = changed[side][turn] if name == "go" and side in changed else 10
+            return dict.fromkeys(("per_s", "cpu_us", "client_us", "cores", "client_cores", "hits"), value)
+        found = {name: {"rounds": [{side: sample(name, side, turn) for side in one.sides} for turn in range(5)]}
+                 for name, one in fast_reads.COMPARISONS.items()}
+        return saved(pages.FLEET_RUN) | {"rows": found, "plan": dataclasses.asdict(fast_reads.PLAN), "aetcd": "1.0"}
+
+    def test_without_a_run_the_pages_have_no_figure(self):
+        self.assertIn("no saved run", pages.fast_reads_section(None))
+        self.assertEqual((fast_reads_pages.headlines(None, "etcd"), fast_reads_pages.readme_note(None)), ([], ""))
+
+    def test_every_cell_has_a_measured_side_and_every_side_a_cell(self):
+        run = self.run_with()
+        complete = pages.fast_reads_section(run)
+        self.assertNotIn("| - ", complete)
+        for name, one in fast_reads.COMPARISONS.items():
+            for side in one.sides:
+                rest = [{key: sample for key, sample in each.items() if key != side}
+                        for each in run["rows"][name]["rounds"]]
+                self.assertIn("| - ", pages.fast_reads_section(run | {"rows": run["rows"] | {name: {"rounds": rest}}}))
+
+    def test_a_ratio_has_its_range_and_marks_a_loss_and_a_noisy_control(self):
+        text = pages.fast_reads_section(self.run_with(batching=[40] * 5, package=STEADY, etcd=[50, 50, 80, 80, 160]))
+        self.assertIn("| 40.0 | 12.0 | 3.33x (2.00 to 4.00) | 40.0 / 12.0 |", text)
+        self.assertIn("| 40.0 | 80.0 | **0.500x** (0.250 to 0.800), inconclusive |", text)
+
+    def test_the_readme_gains_two_rows_and_names_another_etcd(self):
+        fast, run = self.run_with(batching=[40] * 5), run_of(STEADY, STEADY)
+        self.assertEqual(pages.summary(run, fast).count("\n"), pages.summary(run).count("\n") + 2)
+        self.assertIn("with batching | 40.0 | 10.0 | 4.0x | Higher |", pages.summary(run, fast))
+        self.assertIn("| 10.0 (etcd 3.4.23) |", pages.summary(run, fast | {"peer": "etcd 3.4.23"}))
+
+    def test_one_miss_is_not_rounded_away(self):
+        self.assertEqual([fast_reads_pages.percent(value) for value in (99.99, 100)], ["99.9%", "100%"])
 
 
 class EtcdBenchmark(unittest.TestCase):

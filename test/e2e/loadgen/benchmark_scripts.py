@@ -156,6 +156,21 @@ def the_fleet_is_measured_without_touching_other_sections(out):
     assert "| Coppice | 60 of 60 | 0 |" in page and "| 60 of 60 | 120 |" in page, page
 
 
+def fast_reads_are_measured_without_touching_other_sections(out):
+    def parts(root):
+        before, _, rest = (root / "docs/benchmarks.md").read_text().partition("### Fast reads")
+        return before, *rest.split("### Failover")
+
+    shutil.copytree(ROOT / "results/benchmarks", out / "results/benchmarks")
+    shutil.copy(ROOT / "README.md", out)
+    assert "needs --out" in run("benchmarks.py", "--fast-reads", "--quick", status=2).stderr
+    run("benchmarks.py", "--fast-reads", "--quick", "--rounds=1", "--out", out)
+    before, section, after = parts(out)
+    assert (before, after) == parts(ROOT)[::2] and saved(out) == saved(ROOT)
+    assert "smoke run" in section and "| - " not in section and "| 0% |" not in section, section
+    assert (out / "README.md").read_text().count("| Linearizable reads/s of one Go client, with batching |") == 1
+
+
 def only_a_complete_comparison_with_the_plain_build_is_published(out):
     shutil.copytree(ROOT / "results/benchmarks", out / "results/benchmarks", ignore=shutil.ignore_patterns("pgo"))
     shutil.copy(ROOT / "README.md", out)
@@ -223,6 +238,7 @@ def main():
                  features_are_compared_with_another_build_and_count_the_command,
                  a_command_that_prints_a_wrong_result_fails_its_row,
                  the_manual_is_what_the_saved_run_gives, the_fleet_is_measured_without_touching_other_sections,
+                 fast_reads_are_measured_without_touching_other_sections,
                  only_a_complete_comparison_with_the_plain_build_is_published,
                  a_failed_setup_is_recorded_and_the_run_goes_on,
                  an_old_etcd_leaves_out_the_section_that_attaches, a_quick_run_leaves_the_manual_alone,
