@@ -18,6 +18,7 @@ nav:
       - using/leases-and-locks.md
       - using/clients.md
       - using/cpp-client.md
+      - using/fast-reads.md
       - using/differences-from-etcd.md
       - using/alternatives.md
   - Operating:

@@ -42,6 +42,7 @@ NOT_RUN = {
 }
 # Pages whose examples another suite runs.
 OTHER_SUITES = {
+    "docs/using/fast-reads.md": "fast_reads.py",
     "docs/using/stamps.md": "stamps.py",
     "docs/operating/grpc-proxy.md": "grpc_proxy_flags.py",
     "docs/operating/helm.md": "helm.py",
