@@ -9,6 +9,7 @@ from measure.tables import number, quotient, spread, table
 
 from . import fast_reads
 from .cells import bold_if_worse, figure, middle, rounds_of
+from .setups import Plan
 
 NOT_MEASURED = "This section has no saved run. `loadgen/benchmarks.py --fast-reads` measures it."
 README_NOTE = ("\nThe last two rows compare our Go package's [fast reads](docs/using/fast-reads.md) with etcd's own "
@@ -63,7 +64,7 @@ def compared(run: Json, lines: tuple[tuple[str, str, str, str, str], ...], value
 
 def fields(run: Json) -> Json:
     """Returns what the section's template may name."""
-    plan = fast_reads.Plan(**run["plan"])
+    plan = Plan(**run["plan"])
     return {
         "batching": table(["Callers", "Control", "With batching, per s", "Control, per s", "Ratio", "Client CPU, µs",
                            "Server CPU, µs"], compared(run, BATCHING, "per_s", "client_us", "cpu_us")),

@@ -112,7 +112,8 @@ def pgo_section(pgo: Json) -> str:
 def fast_reads_section(fast: Json | None) -> str:
     if not fast:
         return fast_reads_pages.NOT_MEASURED
-    return (SMOKE * (fast["plan"]["scale"] < 1) + filled("fast_reads.md.in", fast_reads_pages.fields(fast))).strip()
+    smoke = SMOKE + "\n" if fast["plan"]["scale"] < 1 else ""
+    return (smoke + filled("fast_reads.md.in", fast_reads_pages.fields(fast))).strip()
 
 
 def updates(run: Json) -> str:
