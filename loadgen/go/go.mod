@@ -8,3 +8,6 @@ require (
 )
 
 replace coppice.example/coppice => ../../client/go
+
+// The package's minimum of this module has copies of packages that have since moved to other modules.
+exclude google.golang.org/genproto v0.0.0-20210602131652-f16073e35f0c
