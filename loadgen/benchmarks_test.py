@@ -226,7 +226,7 @@ class FastReads(unittest.TestCase):
         """Every figure is 10, except in the sides of the comparison `go` that are named."""
         def sample(name, side, turn):
             value = changed[side][turn] if name == "go" and side in changed else 10
-            return dict.fromkeys(("per_s", "cpu_us", "client_us", "cores", "client_cores", "hits"), value)
+            return dict.fromkeys("per_s cpu_us client_us cores one_cache_cores client_cores hits".split(), value)
         found = {name: {"rounds": [{side: sample(name, side, turn) for side in one.sides} for turn in range(5)]}
                  for name, one in fast_reads.COMPARISONS.items()}
         return saved(pages.FLEET_RUN) | {"rows": found, "plan": dataclasses.asdict(fast_reads.PLAN), "aetcd": "1.0"}

@@ -59,16 +59,20 @@ def python(*options: str) -> Side:
 
 
 def many_caches(tier: str) -> Side:
-    """Another key is written all the time, so each proof needs a progress request. The reads show by their hits
-    that the caches keep up. The warm-up lets the proofs spread out."""
-    def side(pair: Pair, plan: Plan) -> Sample:
-        store, age = pair[tier == "etcd"], f"{CACHES_MAX_AGE_S}s"
+    """Another key is written all the time, so each proof needs a progress request. A load with one cache shows what
+    that traffic costs by itself. The reads show by their hits that the caches keep up."""
+    def load(store: Store, plan: Plan, caches: int, seconds: float) -> Sample:
+        age = f"{CACHES_MAX_AGE_S}s"
         result = clients.run_go("get", store, *FLAGS.options(plan), "--target", store.target(tier), "--package",
-                                f"--connections={plan.scaled(CACHES)}", f"--cache={age}", f"--bound={age}",
-                                "--consistency=bounded", f"--rate={HIT_RATE}", "--busy",
-                                seconds=plan.seconds, warmup=plan.seconds / 3)
+                                f"--connections={caches}", f"--cache={age}", f"--bound={age}", "--consistency=bounded",
+                                f"--rate={HIT_RATE}", "--busy", seconds=seconds, warmup=seconds / 3)
         store.await_idle()  # it closes the connections
         return sample_of(result)
+
+    def side(pair: Pair, plan: Plan) -> Sample:
+        store = pair[tier == "etcd"]
+        one = load(store, plan, 1, plan.seconds / 5)
+        return load(store, plan, plan.scaled(CACHES), plan.seconds) | {"one_cache_cores": one["cores"]}
     return side
 
 

@@ -70,9 +70,9 @@ def fields(run: Json) -> Json:
                            "Server CPU, µs"], compared(run, BATCHING, "per_s", "client_us", "cpu_us")),
         "cached": table(["Callers", "Control", "With the cache, µs", "Control, µs", "Ratio", "Reads/s"],
                         compared(run, CACHED, "client_us", "per_s")),
-        "caches": table(["Connected to", "Servers, cores", "Clients, cores", "Hits"], [
-            [text, figure(run, "caches", side, "cores"), middle(run, "caches", side, "client_cores"),
-             hits(run, "caches", side)]
+        "caches": table(["Connected to", "Servers, cores", "The same with one cache", "Clients, cores", "Hits"], [
+            [text, figure(run, "caches", side, "cores"), middle(run, "caches", side, "one_cache_cores"),
+             middle(run, "caches", side, "client_cores"), hits(run, "caches", side)]
             for side, text in (("proxy", "The proxy"), ("learner", "The learner"), ("etcd", "etcd's three members"))]),
         "hits": table(["Client", "Hits"], [[side.capitalize(), hits(run, "hits", side)] for side in ("go", "python")]),
         "keys": f"{plan.scaled(fast_reads.KEYS.count):,}", "flags": plan.scaled(fast_reads.FLAGS.count),
