@@ -38,7 +38,8 @@ class Core:
         self._effects: list[Effect] = []
         self.contents: Contents | None = None
         self.header = b""  # a serialized RangeResponse that has only the header
-        self.cluster = self.member = self.revision = self.last_change = self.lists = 0
+        self.member = ""  # the hexadecimal ID of the node that sent the header
+        self.cluster = self.revision = self.last_change = self.lists = 0
         self.proven = -math.inf  # The contents have every write that was acknowledged before this time.
         self.error = ""
         self.refused = False  # The error is unlikely to pass by itself.
@@ -161,7 +162,7 @@ class Core:
         if self.contents and (header.cluster_id != self.cluster or history and header.revision < self.revision):
             self._replaced(now, header)
         elif not self._history:
-            self._listing = Listing(self._rpc, self._prefix, header.revision)
+            self._listing = Listing(self._rpc, self._prefix, header.revision, may_be_etcd=not history)
             self.lists += 1
             self._unproven_lists += 1
             self._request_page(self._listing)
@@ -211,7 +212,7 @@ class Core:
             proofs.advanced(now)
 
     def _advance(self, revision: int, header: Any) -> None:
-        self.revision, self.member = revision, header.member_id
+        self.revision, self.member = revision, f"{header.member_id:x}"
         empty = self._rpc.RangeResponse(header=header)
         empty.header.revision = revision
         self.header = empty.SerializeToString()
@@ -240,8 +241,10 @@ class Core:
 
     def _fail(self, now: float, subject: str, failure: Failure) -> None:
         reason = f"{subject} failed: {failure.message}"
-        if failure.code in _DENIED | _REPLACED:
-            self.discard(now, reason, refused=failure.code in _DENIED)
+        # After its user is deleted, a stream ends as UNAVAILABLE.
+        denied = failure.code in _DENIED or "invalid auth token" in failure.message
+        if denied or failure.code in _REPLACED:
+            self.discard(now, reason, refused=denied)
         else:
             self._retry(now, reason)
 
