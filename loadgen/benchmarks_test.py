@@ -226,7 +226,7 @@ class FastReads(unittest.TestCase):
         """Every figure is 10, except in the sides of the comparison `go` that are named."""
         def sample(name, side, turn):
             value = changed[side][turn] if name == "go" and side in changed else 10
-            return dict.fromkeys("per_s cpu_us client_us cores one_cache_cores client_cores hits".split(), value)
+            return dict.fromkeys("per_s cpu_us client_us cores proxy_cores client_cores hits".split(), value)
         found = {name: {"rounds": [{side: sample(name, side, turn) for side in one.sides} for turn in range(5)]}
                  for name, one in fast_reads.COMPARISONS.items()}
         return saved(pages.FLEET_RUN) | {"rows": found, "plan": dataclasses.asdict(fast_reads.PLAN), "aetcd": "1.0"}
@@ -255,6 +255,11 @@ class FastReads(unittest.TestCase):
         self.assertEqual(pages.summary(run, fast).count("\n"), pages.summary(run).count("\n") + 2)
         self.assertIn("with batching | 40.0 | 10.0 | 4.0x | Higher |", pages.summary(run, fast))
         self.assertIn("| 10.0 (etcd 3.4.23) |", pages.summary(run, fast | {"peer": "etcd 3.4.23"}))
+
+    def test_the_cost_of_caches_is_inconclusive_on_a_saturated_machine(self):
+        for cores, saturated in ((22, True), (23, False)):
+            cell = fast_reads_pages.cost(self.run_with() | {"machine": {"cores": cores}}, "many", 1)[1]
+            self.assertEqual("inconclusive" in cell, saturated)
 
     def test_one_miss_is_not_rounded_away(self):
         self.assertEqual([fast_reads_pages.percent(value) for value in (99.99, 100)], ["99.9%", "100%"])

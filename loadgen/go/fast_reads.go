@@ -13,10 +13,7 @@ import (
 	"go.uber.org/zap"
 )
 
-const (
-	busyKey   = "~busy" // outside --prefix
-	busyPause = 10 * time.Millisecond
-)
+const busyKey = "~busy" // outside --prefix
 
 // cacheCounts adds up the statistics of all caches, from their start to the end of the run.
 type cacheCounts struct {
@@ -45,7 +42,7 @@ func (w *workload) prepareGets(clients []*clientv3.Client) error {
 	for number := range w.keys {
 		w.names = append(w.names, w.data.key(number))
 	}
-	if w.busy {
+	if w.busy > 0 {
 		if err := w.send(clients[0], (*workload).startOtherTraffic); err != nil {
 			return err
 		}
@@ -69,7 +66,7 @@ func (w *workload) startOtherTraffic(ctx context.Context, client *clientv3.Clien
 	}
 	w.leases = []clientv3.LeaseID{lease.ID}
 	go func() {
-		for range time.Tick(busyPause) {
+		for range time.Tick(w.busy) {
 			if err := w.send(client, (*workload).useOtherKey); err != nil {
 				w.meter.add("busy", 0, err)
 			}

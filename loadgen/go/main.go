@@ -74,7 +74,7 @@ type options struct {
 	batching    bool
 	cache       time.Duration
 	bound       time.Duration
-	busy        bool
+	busy        time.Duration
 }
 
 func (o *options) setProcesses(text string) error {
@@ -126,7 +126,7 @@ func (o *options) flags() *flag.FlagSet {
 	flags.BoolVar(&o.batching, "batching", false, "with --package: batch the reads")
 	flags.DurationVar(&o.cache, "cache", 0, "with --package: each client caches --prefix, with this maximum age")
 	flags.DurationVar(&o.bound, "bound", time.Second, "maximum staleness of get's bounded reads")
-	flags.BoolVar(&o.busy, "busy", false, "the first client also renews a lease, and writes and reads another key")
+	flags.DurationVar(&o.busy, "busy", 0, "at this interval, the first client renews a lease, and writes and reads another key")
 	flags.StringVar(&o.user, "user", "", "NAME:PASSWORD")
 	flags.StringVar(&o.tls.TrustedCAFile, "cacert", "", "the servers' CA, which turns TLS on")
 	flags.StringVar(&o.tls.CertFile, "cert", "", "the client's certificate")

@@ -22,7 +22,7 @@ import coppice  # noqa: E402
 
 TIMEOUT_S = 30
 PAGE_KEYS = 5000
-BUSY_KEY, BUSY_PAUSE_S = b"~busy", 0.01  # outside --prefix
+BUSY_KEY = b"~busy"  # outside --prefix
 
 
 def seconds(text: str) -> float:
@@ -45,7 +45,7 @@ def parse() -> argparse.Namespace:
     add("--batching", action="store_true", help="with --package: batch the reads")
     add("--cache", type=seconds, help="with --package: cache --prefix with this maximum age, and bound the reads by it")
     add("--one-block", action="store_true", help="with --cache: enter one block for all reads, not one for each")
-    add("--busy", action="store_true", help="also renew a lease, and write and read another key")
+    add("--busy", type=seconds, help="with this pause, also renew a lease, and write and read another key")
     args = parser.parse_args()
     if (args.batching or args.cache) and not args.package or args.one_block and not args.cache:
         parser.error("--batching and --cache need --package, and --one-block needs --cache")
@@ -122,7 +122,7 @@ class Workload:
             await self.client.put(BUSY_KEY, value)
             require((await self.client.get(BUSY_KEY)).value == value, "a read missed the put before it")
             require((await lease.refresh()).TTL > 0, "a keep-alive did not renew its lease")
-            await asyncio.sleep(BUSY_PAUSE_S)
+            await asyncio.sleep(self.args.busy)
 
 
 async def measure(workload: Workload) -> dict[str, Any]:

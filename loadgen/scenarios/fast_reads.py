@@ -16,7 +16,7 @@ PLAN = Plan(seconds=2)
 KEYS, FLAGS = Keys("fast/", 100_000), Keys("flags/", 10)
 MAX_AGE_S = 1  # also the bound of the reads
 HIT_RATE = 500  # reads per second. In a closed loop, the few slow misses would vanish among the hits.
-CACHES, CACHES_MAX_AGE_S = 10_000, 5  # at 1 s, the clients alone would fill two cores
+CACHES, CACHES_MAX_AGE_S = 10_000, 10  # with more frequent proofs, the clients and servers fill two cores
 
 Side = Callable[[Pair, Plan], Sample]
 
@@ -33,9 +33,10 @@ class Comparison:
 def sample_of(result: Json) -> Sample:
     """Returns the rate, the CPU per read, the cores in use, and the percentage of hits if there is a cache."""
     sample = {name: value for name, value in clients.sample_of(result).items() if not name.endswith("_ms")}
-    sample |= {"cores": sample["cpu_us"] * sample["per_s"] / 1e6, "client_cores": clients.cores_of(result, "loadgen")}
-    if caches := result.get("caches"):
-        sample |= {"hits": 100 * caches["hits"] / (caches["hits"] + caches["misses"]), "lists": caches["lists"]}
+    sample |= {"cores": sample["cpu_us"] * sample["per_s"] / 1e6, "proxy_cores": clients.cores_of(result, "proxy"),
+               "client_cores": clients.cores_of(result, "loadgen")}
+    if counts := result.get("caches"):
+        sample |= {"hits": 100 * counts["hits"] / (counts["hits"] + counts["misses"]), "lists": counts["lists"]}
     return sample
 
 
@@ -58,26 +59,21 @@ def python(*options: str) -> Side:
                                                            seconds=plan.seconds, warmup=plan.warmup))
 
 
-def many_caches(tier: str) -> Side:
-    """Another key is written all the time, so each proof needs a progress request. A load with one cache shows what
-    that traffic costs by itself. The reads show by their hits that the caches keep up."""
-    def load(store: Store, plan: Plan, caches: int, seconds: float) -> Sample:
-        age = f"{CACHES_MAX_AGE_S}s"
-        result = clients.run_go("get", store, *FLAGS.options(plan), "--target", store.target(tier), "--package",
-                                f"--connections={caches}", f"--cache={age}", f"--bound={age}", "--consistency=bounded",
-                                f"--rate={HIT_RATE}", "--busy", seconds=seconds, warmup=seconds / 3)
-        store.await_idle()  # it closes the connections
-        return sample_of(result)
-
+def caches(count: int) -> Side:
+    """Another key is written between any two proofs, so each needs a progress request. The reads show by their hits
+    that the caches keep up."""
     def side(pair: Pair, plan: Plan) -> Sample:
-        store = pair[tier == "etcd"]
-        one = load(store, plan, 1, plan.seconds / 5)
-        return load(store, plan, plan.scaled(CACHES), plan.seconds) | {"one_cache_cores": one["cores"]}
+        age = f"{CACHES_MAX_AGE_S}s"
+        result = clients.run_go("get", pair[0], *FLAGS.options(plan), "--package", f"--cache={age}", f"--bound={age}",
+                                f"--connections={plan.scaled(count)}", "--consistency=bounded", f"--rate={HIT_RATE}",
+                                "--busy=1s", seconds=plan.seconds, warmup=plan.warmup)
+        pair[0].await_idle()  # it closes the connections
+        return sample_of(result)
     return side
 
 
 PACKAGE, BATCHING, CACHE = ("--package",), ("--package", "--batching"), ("--package", f"--cache={MAX_AGE_S}s")
-BOUNDED, BUSY = ("--consistency=bounded", f"--bound={MAX_AGE_S}s"), ("--busy", f"--rate={HIT_RATE}")
+BOUNDED, BUSY = ("--consistency=bounded", f"--bound={MAX_AGE_S}s"), ("--busy=0.02s", f"--rate={HIT_RATE}")
 COMPARISONS = {
     "go": Comparison({"batching": go(*BATCHING), "package": go(*PACKAGE), "etcd": go(at_etcd=True),
                       "etcd-batching": go(*BATCHING, at_etcd=True)}),
@@ -91,7 +87,8 @@ COMPARISONS = {
     "python-cache": Comparison({"cache": python(*CACHE), "one-block": python(*CACHE, "--one-block"),
                                 "plain": python()}),
     "hits": Comparison({"go": go(*CACHE, *BOUNDED, *BUSY), "python": python(*CACHE, *BUSY)}),
-    "caches": Comparison({tier: many_caches(tier) for tier in ("proxy", "learner", "etcd")}, seconds=2.5),
+    # A sample lasts as long as the interval between a cache's proofs.
+    "caches": Comparison({"many": caches(CACHES), "one": caches(1)}, seconds=2.75),
 }
 
 
@@ -103,8 +100,8 @@ def measure(plan: Plan) -> Json:
     run: Json = {**results.provenance(), "peer": f"etcd {etcd.version_of(etcd.find())}", "aetcd": aetcd,
                  "plan": dataclasses.asdict(plan), "rows": {}}
     with shaped(3, 1, 1)(plan) as pair:
+        FLAGS.fill(pair[0], plan)
         for store in pair:
-            FLAGS.fill(store, plan)
             KEYS.write(store, plan)
         for name, one in COMPARISONS.items():
             progress(name)

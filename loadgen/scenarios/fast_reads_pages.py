@@ -6,6 +6,7 @@ from measure import results
 from measure.rounds import Json, median, ratios, values
 from measure.stats import summarize
 from measure.tables import number, quotient, spread, table
+from scale_out.plan import counted
 
 from . import fast_reads
 from .cells import bold_if_worse, figure, middle, rounds_of
@@ -15,6 +16,7 @@ NOT_MEASURED = "This section has no saved run. `loadgen/benchmarks.py --fast-rea
 README_NOTE = ("\nThe last two rows compare our Go package's [fast reads](docs/using/fast-reads.md) with etcd's own "
                "client, for 1,000 callers on one connection.\nBoth options also work with etcd, which serves {} "
                "reads/s with our batching. {}.")
+SATURATED = 0.9  # of the machine's cores
 LAYOUT = "3 voters, 1 learner, 1 proxy; 3 etcd members"
 # Each line has its text, its comparison, the side with the option, the control, and the control's description.
 BATCHING = (("Go, 1,000 callers", "go", "batching", "package", "The package without batching"),
@@ -62,6 +64,13 @@ def compared(run: Json, lines: tuple[tuple[str, str, str, str, str], ...], value
             for text, name, side, control, against in lines]
 
 
+def cost(run: Json, side: str, count: int) -> list[str]:
+    used = sum(median(values(rounds_of(run, "caches"), side, name)) or 0 for name in ("cores", "client_cores"))
+    saturated = ", inconclusive: the machine was saturated" if used > SATURATED * run["machine"]["cores"] else ""
+    return [f"{count:,}", figure(run, "caches", side, "cores") + saturated, middle(run, "caches", side, "proxy_cores"),
+            middle(run, "caches", side, "client_cores"), hits(run, "caches", side)]
+
+
 def fields(run: Json) -> Json:
     """Returns what the section's template may name."""
     plan = Plan(**run["plan"])
@@ -70,14 +79,13 @@ def fields(run: Json) -> Json:
                            "Server CPU, µs"], compared(run, BATCHING, "per_s", "client_us", "cpu_us")),
         "cached": table(["Callers", "Control", "With the cache, µs", "Control, µs", "Ratio", "Reads/s"],
                         compared(run, CACHED, "client_us", "per_s")),
-        "caches": table(["Connected to", "Servers, cores", "The same with one cache", "Clients, cores", "Hits"], [
-            [text, figure(run, "caches", side, "cores"), middle(run, "caches", side, "one_cache_cores"),
-             middle(run, "caches", side, "client_cores"), hits(run, "caches", side)]
-            for side, text in (("proxy", "The proxy"), ("learner", "The learner"), ("etcd", "etcd's three members"))]),
+        "caches": table(["Caches", "All servers, cores", "Of these, the proxy", "Clients, cores", "Hits"],
+                        [cost(run, "many", plan.scaled(fast_reads.CACHES)), cost(run, "one", 1)]),
         "hits": table(["Client", "Hits"], [[side.capitalize(), hits(run, "hits", side)] for side in ("go", "python")]),
         "keys": f"{plan.scaled(fast_reads.KEYS.count):,}", "flags": plan.scaled(fast_reads.FLAGS.count),
         "count": f"{plan.scaled(fast_reads.CACHES):,}", "max_age": fast_reads.MAX_AGE_S, "rate": fast_reads.HIT_RATE,
-        "caches_max_age": fast_reads.CACHES_MAX_AGE_S, "rounds": plan.rounds, "seconds": f"{plan.seconds:g}",
+        "caches_max_age": fast_reads.CACHES_MAX_AGE_S, "rounds": counted(plan.rounds, "round"),
+        "seconds": f"{plan.seconds:g}",
         "peer": run["peer"], "aetcd": run["aetcd"], "provenance": results.describe(run)}
 
 

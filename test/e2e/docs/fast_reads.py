@@ -17,7 +17,7 @@ import harness
 from support.docs_pages import ROOT, Page
 
 PAGE = Page("docs/using/fast-reads.md")
-ANSWER = re.compile(r"green (cache|bounded) [\d.]+(ms|µs|s)\n")
+ANSWER = re.compile(r"green (cache|bounded) [\d.]+(ms|µs|us|s)\n")
 # With these settings, Go shares its build cache with the other suites.
 ENVIRONMENT = {**os.environ, "CGO_ENABLED": "0", "GOFLAGS": "-buildvcs=false", "GOTOOLCHAIN": "local",
                "PATH": f"{harness.BIN_DIR}:{os.environ['PATH']}", "COPPICE": str(ROOT)}
