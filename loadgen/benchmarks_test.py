@@ -261,6 +261,12 @@ class FastReads(unittest.TestCase):
             cell = fast_reads_pages.cost(self.run_with() | {"machine": {"cores": cores}}, "many", 1)[1]
             self.assertEqual("inconclusive" in cell, saturated)
 
+    def test_a_cache_that_ends_with_an_error_is_disclosed(self):
+        run = self.run_with()
+        self.assertEqual(fast_reads_pages.hits(run, "caches", "many"), "10% (10% to 10%)")
+        run["rows"]["caches"]["rounds"][3]["many"]["cache_errors"] = 7
+        self.assertIn("with an error: up to 7", fast_reads_pages.hits(run, "caches", "many"))
+
     def test_one_miss_is_not_rounded_away(self):
         self.assertEqual([fast_reads_pages.percent(value) for value in (99.99, 100)], ["99.9%", "100%"])
 

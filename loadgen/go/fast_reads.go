@@ -2,7 +2,6 @@ package main
 
 import (
 	"context"
-	"fmt"
 	"math/rand/v2"
 	"strconv"
 	"sync"
@@ -20,6 +19,7 @@ type cacheCounts struct {
 	Hits   uint64 `json:"hits"`
 	Misses uint64 `json:"misses"`
 	Lists  uint64 `json:"lists"`
+	Errors int    `json:"errors"` // how many caches report one at the end
 }
 
 func (o *options) newClient(config clientv3.Config) (*clientv3.Client, error) {
@@ -137,17 +137,17 @@ func untimedLoop(w *workload, clients []*clientv3.Client, m *meter, more func() 
 }
 
 // cacheCounts returns nil without --cache.
-func (w *workload) cacheCounts(clients []*clientv3.Client) (*cacheCounts, error) {
+func (w *workload) cacheCounts(clients []*clientv3.Client) *cacheCounts {
 	if w.cache == 0 {
-		return nil, nil
+		return nil
 	}
 	sum := &cacheCounts{}
 	for _, client := range clients {
 		stats := coppice.CacheOf(client, w.prefix).Stats()
 		if stats.Err != nil {
-			return nil, fmt.Errorf("a cache failed: %w", stats.Err)
+			sum.Errors++
 		}
 		sum.Hits, sum.Misses, sum.Lists = sum.Hits+stats.Hits, sum.Misses+stats.Misses, sum.Lists+stats.Lists
 	}
-	return sum, nil
+	return sum
 }

@@ -224,9 +224,7 @@ func run(o *options) (*result, error) {
 		return nil, err
 	}
 	found := measure(w, clients)
-	if found.Caches, err = w.cacheCounts(clients); err != nil {
-		return nil, err
-	}
+	found.Caches = w.cacheCounts(clients)
 	if err := w.send(clients[0], (*workload).checkWatches); err != nil {
 		return nil, err
 	}

@@ -155,9 +155,8 @@ async def run(args: argparse.Namespace) -> dict[str, Any]:
         result, *_ = await asyncio.gather(measuring, *([workload.other_traffic(done)] if args.busy else []))
         if cache:
             stats = cache.stats()
-            if stats.error:
-                raise RuntimeError(f"the cache failed: {stats.error}")
-            result["caches"] = {"hits": stats.hits, "misses": stats.misses, "lists": stats.lists}
+            result["caches"] = {"hits": stats.hits, "misses": stats.misses, "lists": stats.lists,
+                                "errors": int(stats.error is not None)}
         return dict(result)
 
 

@@ -36,7 +36,8 @@ def sample_of(result: Json) -> Sample:
     sample |= {"cores": sample["cpu_us"] * sample["per_s"] / 1e6, "proxy_cores": clients.cores_of(result, "proxy"),
                "client_cores": clients.cores_of(result, "loadgen")}
     if counts := result.get("caches"):
-        sample |= {"hits": 100 * counts["hits"] / (counts["hits"] + counts["misses"]), "lists": counts["lists"]}
+        sample |= {"hits": 100 * counts["hits"] / (counts["hits"] + counts["misses"]), "lists": counts["lists"],
+                   "cache_errors": counts["errors"]}
     return sample
 
 

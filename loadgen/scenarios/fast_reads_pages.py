@@ -54,7 +54,9 @@ def percent(value: float) -> str:
 
 
 def hits(run: Json, name: str, side: str) -> str:
-    return spread(values(rounds_of(run, name), side, "hits"), percent)
+    rounds = rounds_of(run, name)
+    errors = max(values(rounds, side, "cache_errors"), default=0)
+    return spread(values(rounds, side, "hits"), percent) + f"; caches with an error: up to {errors:,}" * bool(errors)
 
 
 def compared(run: Json, lines: tuple[tuple[str, str, str, str, str], ...], value: str, *others: str) -> list[list[str]]:
