@@ -227,7 +227,9 @@ void CacheCore::AskForProgress() {
     progress_due_ = reached < progress_wanted_ ? now_ : kNever;
   }
   if (progress_due_ > now_) return;
-  progress_due_ = now_ + Backoff(kProgressPauses, ++progress_requests_, rng_);
+  // A slow server must not get several requests for each proof.
+  const Micros pause = Backoff(kProgressPauses, ++progress_requests_, rng_);
+  progress_due_ = now_ + std::max(pause, 2 * round_trip_);
   out_->emplace_back(RequestProgress{});
 }
 

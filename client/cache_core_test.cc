@@ -80,6 +80,14 @@ TEST_F(CacheProof, CountsFromItsStartAndOnlyOnceTheWatchHasCaughtUp) {
   EXPECT_EQ(List(age - 1), "miss");
 }
 
+TEST_F(CacheProof, RepeatsAProgressRequestMoreRarelyAtASlowServer) {
+  Load();
+  AwaitRange();
+  now_ += 400 * kMillisecond;
+  Answer(15);
+  EXPECT_EQ(core_->NextDeadline() - now_, 800 * kMillisecond);
+}
+
 TEST_F(CacheProof, KeepsAQuietCacheWithinItsAgeWithoutProgress) {
   Load();
   for (int i = 0; i < 50; ++i) {
