@@ -212,7 +212,6 @@ constexpr CoverageLine kLines[] = {
     {"cache-lists", "a cache loaded its prefix"},
     {"cache-lists-continued", "... or asked for a further page"},
     {"caches-resumed", "a cache continued over another stream without a list"},
-    {"cache-histories-renamed", "its stream's trailers named a later term than the headers"},
     {"caches-compacted", "its watch was canceled because of a compaction"},
     {"caches-emptied", "a cache exceeded its limit, or lost its right to read"},
     // Of runs with authentication (checks/check_auth.cc, process.cc).

@@ -89,7 +89,6 @@ class CachingClient::CoreCall final : private CallEvents {
     NoteError(MessageOf(end.status));
     if (!streams_) return owner_.Step(client::RangeEnded{id_, end.status, std::move(range_)});
     const std::string history = ValueIn(end.trailers, client::kHistoryMetadata);
-    if (!history.empty() && history != history_) owner_.coverage_.Add("cache-histories-renamed");
     owner_.Step(client::StreamEnded{id_, end.status, history});
   }
   void NoteError(std::string_view error) {
