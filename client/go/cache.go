@@ -170,6 +170,9 @@ func (c *Cache) update(change func()) {
 	c.mutex.Lock()
 	defer c.mutex.Unlock()
 	change()
+	if c.held != nil {
+		c.floor.held.Store(c.held.header.Revision)
+	}
 	if c.updated != nil {
 		close(c.updated)
 		c.updated = nil
@@ -191,6 +194,8 @@ func (c *Cache) empty(cause error) {
 // discard needs the mutex for writing.
 func (c *Cache) discard(cause error) {
 	c.err = c.describe(cause)
+	c.floor.held.Store(0)
+	c.floor.lost.Store(false)
 	if c.held != nil {
 		c.held = nil
 		c.publish(0, nil)

@@ -147,6 +147,9 @@ func (f *follower) follow(ctx context.Context, watch *cacheWatch) error {
 		if err != nil {
 			return err
 		}
+		if f.cache.floor.lost.Load() {
+			return fmt.Errorf("%w: a write had an older revision than the cache", errReplaced)
+		}
 		next := prover.step(instantOf(time.Now()), held.header.Revision, f.cache.floor.revision.Load())
 		if next.stalled {
 			return fmt.Errorf("the watch has stalled at revision %d", held.header.Revision)
@@ -235,17 +238,23 @@ func (f *follower) list(ctx context.Context, created *etcdserverpb.ResponseHeade
 }
 
 // readPage repeats a read that times out, or one hung endpoint would fail every list of many pages.
+// It also repeats one that is refused for now, or a rate limit would fail every list at the same page.
 func (f *follower) readPage(ctx context.Context, request *etcdserverpb.RangeRequest) (*etcdserverpb.RangeResponse, error) {
 	// The header needs some room. Keys take less in a message than they count in the cache.
 	bytesMax := int(lesser(f.cache.limit, math.MaxInt32-keyOverheadBytes)) + keyOverheadBytes
-	for timeout := pageTimeoutFirst; ; timeout *= 2 {
+	for timeout, refusals := pageTimeoutFirst, 0; ; timeout = lesser(2*timeout, pageTimeoutLast) {
 		attempt, cancel := context.WithTimeout(Linearizable(ctx), timeout)
 		page, err := f.kv.Range(attempt, request, grpc.WaitForReady(true), grpc.MaxCallRecvMsgSize(bytesMax))
 		cancel()
 		if status.Code(err) == codes.ResourceExhausted && strings.Contains(err.Error(), "larger than max") {
 			return nil, f.cache.overLimit()
 		}
-		if status.Code(err) != codes.DeadlineExceeded || timeout >= pageTimeoutLast || ctx.Err() != nil {
+		if status.Code(err) == codes.ResourceExhausted && ctx.Err() == nil {
+			f.cache.report(fmt.Errorf("cannot list the prefix: %w", err))
+			sleep(ctx, backoff(refusals, retryDelayFirst, retryDelayLast))
+			refusals++
+			request.Limit = greater(request.Limit/2, 1) // The server may lack the memory for this page.
+		} else if status.Code(err) != codes.DeadlineExceeded || timeout >= pageTimeoutLast || ctx.Err() != nil {
 			return page, err
 		}
 	}

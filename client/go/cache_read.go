@@ -59,7 +59,8 @@ func (c *Cache) read(ctx context.Context, request *etcdserverpb.RangeRequest, wa
 	reply := new(rangeReply)
 	c.mutex.RLock()
 	age, meets := c.held.meets(wanted)
-	if meets = meets && session.accepts(c.held.header.ClusterId); !meets || c.held.header.Revision < session.revision {
+	meets = meets && !c.floor.lost.Load() && session.accepts(c.held.header.ClusterId)
+	if !meets || c.held.header.Revision < session.revision {
 		c.mutex.RUnlock()
 		return nil, meets
 	}

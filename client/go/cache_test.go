@@ -7,6 +7,7 @@ import (
 	"regexp"
 	"runtime"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -304,6 +305,20 @@ func TestALostRightOrClusterEmptiesTheCache(t *testing.T) {
 	}
 }
 
+func TestAWriteAtARevisionThatTheCacheHadPassedEmptiesIt(t *testing.T) {
+	r, changes := newCacheRig(t, provenOnce, "h1"), make(chan Change, 10)
+	r.cache.OnChange(func(change Change) { changes <- change })
+	r.fake.set(func() { r.fake.revision, r.fake.log = 1, nil })
+	must(r.client.Put(background, "/p/a", "2"))
+	if got := fetch(anyAge, r.client, "/p/a"); !strings.HasPrefix(got, "2 ") {
+		t.Fatal("got", got)
+	}
+	if change := receive(t, changes); !change.Reloaded || change.Revision != 0 {
+		t.Fatal("got", change)
+	}
+	r.await("2 from cache", anyAge, "/p/a")
+}
+
 func TestASessionOfAnotherClusterGetsNoHits(t *testing.T) {
 	r := newCacheRig(t, provenOnce, "")
 	r.session.observe(&etcdserverpb.ResponseHeader{ClusterId: 8, Revision: 1})
@@ -350,6 +365,27 @@ func TestAListIsPagedAtTheWatchsStart(t *testing.T) {
 	}
 	if got := fetch(Bounded(background, time.Hour), client, "/p/0"); got != "new from server" {
 		t.Error("a cache without a proof gave", got)
+	}
+}
+
+func TestARefusedPageDoesNotRestartTheList(t *testing.T) {
+	t.Parallel()
+	fake := startFake(t)
+	for i := 0; i < 100; i++ {
+		fake.write(fmt.Sprint("/p/", i), "1")
+	}
+	var laterPages atomic.Int32
+	fake.set(func() {
+		fake.intercept = func(_ context.Context, reads []*etcdserverpb.RangeRequest, _ bool) error {
+			if string(reads[0].Key) != "/p/" && laterPages.Add(1) <= 2 {
+				return status.Error(codes.ResourceExhausted, `coppice: rate limit "a" exceeded`)
+			}
+			return nil
+		}
+	})
+	stats := loaded(fake.connect(t, new(Session), WithCache("/p/", oftenProven)), "/p/").Stats()
+	if watches := fake.state().watches; watches != 1 || stats.Err != nil {
+		t.Errorf("got %d watches and %+v", watches, stats)
 	}
 }
 

@@ -13,6 +13,9 @@ type floor struct {
 	keys     keyRange
 	revision atomic.Int64
 	raised   chan struct{} // It wakes the cache, and holds at most one signal.
+
+	held atomic.Int64 // The cache's revision, or 0 while it is empty.
+	lost atomic.Bool  // A write has shown that the cluster lacks that revision.
 }
 
 func (f *floor) raise(revision int64) {
@@ -57,6 +60,44 @@ func (s *Session) removeFloor(removed *floor) {
 	s.floors = kept
 }
 
+// heldRevisions has the revision that each cache had when a write began.
+type heldRevisions map[*floor]int64
+
+// beforeWrite returns nil for a call that a node may answer from its own copy.
+func (s *Session) beforeWrite(request any) heldRevisions {
+	switch request.(type) {
+	case *etcdserverpb.PutRequest, *etcdserverpb.DeleteRangeRequest, *etcdserverpb.TxnRequest,
+		*etcdserverpb.LeaseRevokeRequest:
+	default:
+		return nil
+	}
+	s.mutex.Lock()
+	defer s.mutex.Unlock()
+	if len(s.floors) == 0 {
+		return nil
+	}
+	revisions := make(heldRevisions, len(s.floors))
+	for _, f := range s.floors {
+		revisions[f] = f.held.Load()
+	}
+	return revisions
+}
+
+// check marks the caches that were ahead of the write. A replaced cluster counts its revisions again,
+// so a floor alone would let them miss it.
+func (revisions heldRevisions) check(response any) {
+	before := headerOf(response).GetRevision()
+	if _, isPut := response.(*etcdserverpb.PutResponse); isPut {
+		before--
+	}
+	for f, held := range revisions {
+		if held != 0 && before < held {
+			f.lost.Store(true)
+			signal(f.raised)
+		}
+	}
+}
+
 func (fs floors) raise(keys keyRange, revision int64) {
 	for _, f := range fs {
 		if f.keys.overlaps(keys) {
@@ -77,6 +118,9 @@ func (fs floors) observe(request, response any) {
 			fs.raise(keyRange{key: event.Kv.Key}, event.Kv.ModRevision)
 		}
 		// After a compaction the program reads again, and watches from that read's revision.
+		if revision == 0 { // etcd leaves it out of that response.
+			revision = response.CompactRevision
+		}
 		fs.raise(allKeys, lesser(response.CompactRevision, revision))
 	case *etcdserverpb.LeaseTimeToLiveResponse:
 		for _, key := range response.Keys {

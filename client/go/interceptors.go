@@ -22,8 +22,10 @@ func (s *Session) unary(ctx context.Context, method string, request, response an
 		return invoke(ctx, method, request, response, conn, options...)
 	}
 	if !isRead(request) {
+		held := s.beforeWrite(request)
 		err := invoke(ctx, method, request, response, conn, options...)
 		if err == nil && touchesKeys(method, response) {
+			held.check(response)
 			s.observe(headerOf(response)).observe(request, response)
 		}
 		return err
