@@ -206,6 +206,19 @@ class Lists(Case):
         self.assertEqual((self.read(key=b"/c/", range_end=b"/c0"), self.read(99)), ([b"new", b"z"], None))
         self.assertEqual(self.changes, [(10, [], True), (11, [b"/c/a", KEY], False), (12, [b"/c/z"], False)])
 
+    def test_a_refused_page_is_repeated_later_without_restarting_the_list(self):
+        self.receive(watched(10, created=True))
+        self.answer(ranged(10, b"/c/a", more=True))
+        stream, refused = self.stream, self.call
+        self.refuse("RESOURCE_EXHAUSTED", "rate limit")
+        self.assertIs(self.call, refused)
+        self.assertIn("rate limit", str(self.cache.stats().error))
+        self.advance()
+        self.assertIs(self.stream, stream)
+        self.assertEqual((self.call.request.key, self.call.request.revision), (b"/c/a\0", 10))
+        self.answer(ranged(10, KEY))
+        self.assertEqual((self.read(), self.cache.stats().lists), ([b"listed"], 1))
+
     def test_only_the_same_history_resumes(self):
         for first, trailer, second, lists in (("h1", None, "h1", 1), ("h1", "h2", "h2", 1), ("h1", "h2", "h1", 2),
                                               ("h1", None, "h2", 2), ("h1", None, None, 2), (None, None, None, 2)):
@@ -387,6 +400,19 @@ class Reads(Case):
             self.receive(leased)
             for fields in ({"keys_only": True}, {"sort_target": rpc.RangeRequest.VALUE}):
                 self.assertEqual(self.read(key=b"/c/", range_end=b"/c0", **fields) is None, history is None)
+
+    def test_a_mass_delete_does_not_move_the_index_for_each_key(self):
+        class Index(list):
+            def __delitem__(self, _):
+                raise AssertionError("that takes quadratic time")
+
+        self.load()
+        keys = [b"/c/%04d" % i for i in range(1000)]
+        self.receive(watched(11, *((11, key, b"x") for key in keys)))
+        contents = self.cache._core.contents
+        contents._keys = Index(contents._keys)
+        self.receive(watched(13, *((12, key, None) for key in keys), (13, keys[5], b"again")))
+        self.assertEqual(self.read(key=b"/c/", range_end=b"/c0"), [b"again", b"listed"])
 
     def test_callers_get_copies(self):
         self.load()

@@ -5,6 +5,7 @@ import operator
 from typing import Any
 
 _OVERHEAD_BYTES = 128  # of a key's Python objects and its entries in the index
+_REBUILD_KEYS = 512  # Removing so many keys from the index one by one costs about as much as rebuilding it.
 _SORT_FIELDS = dict(enumerate(("key", "version", "create_revision", "mod_revision", "value")))  # by SortTarget
 
 
@@ -33,10 +34,15 @@ class Contents:
         self._entries[key] = entry
         self.bytes += len(entry)
 
-    def delete(self, key: bytes) -> None:
-        if old := self._entries.pop(key, None):
-            del self._keys[bisect.bisect_left(self._keys, key)]
-            self.bytes -= len(old) + len(key) + _OVERHEAD_BYTES
+    def delete(self, keys: list[bytes]) -> None:
+        rebuilds = len(keys) >= _REBUILD_KEYS
+        for key in keys:
+            if old := self._entries.pop(key, None):
+                self.bytes -= len(old) + len(key) + _OVERHEAD_BYTES
+                if not rebuilds:
+                    del self._keys[bisect.bisect_left(self._keys, key)]
+        if rebuilds:
+            self._keys = [key for key in self._keys if key in self._entries]
 
     def answer(self, request: Any, key: bytes, header: bytes) -> Any:
         """Returns the response to a range from `key`, or None if a server must answer. `header` is serialized."""

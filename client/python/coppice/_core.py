@@ -78,11 +78,15 @@ class Core:
             self._open(now)
         elif self._proofs:
             self._prove(now, self._proofs, floor)
+        elif self._listing and now >= self._listing.repeat_at:
+            self._request_page(self._listing)
         effects, self._effects = self._effects, []
         return effects
 
     def deadline(self) -> float:
         """Returns when the next step is due, which may be math.inf."""
+        if self._listing:
+            return self._listing.repeat_at
         proofs = self._proofs
         return min(proofs.read_at, proofs.progress_at, proofs.stalled_at) if proofs else self._open_at
 
@@ -144,6 +148,11 @@ class Core:
             self._proofs.fail(now)
         elif listing and "larger than max" in failure.message and listing.shrink():
             self._request_page(listing)
+        elif listing and failure.code == "RESOURCE_EXHAUSTED" and "larger than max" not in failure.message:
+            # A rate limit would fail every new list at the same page.
+            limit = _doubled(_OPEN_DELAYS_S, listing.refusals)
+            listing.postpone(now + self._rng.uniform(limit / 2, limit))
+            self.error = f"the list failed: {failure.message}"
         elif listing and "compacted" in failure.message:
             self._retry(now, f"the list failed: {failure.message}")
         else:
@@ -172,6 +181,7 @@ class Core:
             self._relist(now, "the new watch names another history")
 
     def _request_page(self, listing: Listing) -> None:
+        listing.repeat_at = math.inf
         self._read(listing.request(), LINEARIZABLE, _PAGE_TIMEOUT_S)
 
     def _read(self, request: Any, choice: Metadata, timeout: float) -> None:
@@ -196,11 +206,12 @@ class Core:
             return
         # Old releases of etcd can send progress ahead of events, so an event below `revision` may still be new.
         events = [event for event in response.events if event.kv.mod_revision > self.last_change]
-        for event in events:
-            if event.type == event.DELETE:
-                contents.delete(event.kv.key)
+        for deletes, run in itertools.groupby(events, lambda event: bool(event.type == event.DELETE)):
+            if deletes:
+                contents.delete([event.kv.key for event in run])
             else:
-                contents.put(event.kv)
+                for event in run:
+                    contents.put(event.kv)
         if not self._fits(now, contents.bytes):
             return
         for self.last_change, group in itertools.groupby(events, operator.attrgetter("kv.mod_revision")):

@@ -1,5 +1,6 @@
 """Lists a prefix in pages, at one revision."""
 
+import math
 from typing import Any
 
 from ._contents import Contents
@@ -24,6 +25,8 @@ class Listing:
         self.revision = revision
         self.contents = Contents(rpc, may_be_etcd)
         self.deferred: list[Any] = []
+        self.refusals = 0  # of the current page
+        self.repeat_at = math.inf  # when to request that page again
 
     def size(self) -> int:
         return self.contents.bytes + self._deferred_bytes
@@ -33,7 +36,7 @@ class Listing:
 
     def add(self, page: Any) -> bool:
         """Returns whether the list is complete."""
-        before = self.contents.bytes
+        before, self.refusals = self.contents.bytes, 0
         for kv in page.kvs:
             self.contents.put(kv)
         if page.kvs:
@@ -46,6 +49,11 @@ class Listing:
         """Returns whether a page that was too large can be requested with fewer keys."""
         before, self._page_keys = self._page_keys, max(1, self._page_keys // 8)
         return before > 1
+
+    def postpone(self, until: float) -> None:
+        """Notes that the server has refused a page. It may lack the memory for it, so the next is smaller."""
+        self.refusals += 1
+        self.repeat_at, self._page_keys = until, max(1, self._page_keys // 2)
 
     def defer(self, response: Any) -> None:
         self.deferred.append(response)
