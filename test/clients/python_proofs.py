@@ -16,6 +16,7 @@ import coppice
 from coppice import _cache
 from coppice._calls import AsyncCalls, BlockingCalls
 from coppice._effects import Call, Change, Failure, Open, Send
+from coppice._thread_driver import ThreadDriver
 
 rpc = importlib.import_module({"aetcd": "aetcd.rpc", "etcd3": "etcd3.etcdrpc"}[sys.argv.pop(1)])
 KEY = b"/c/k"
@@ -436,6 +437,17 @@ class Reads(Case):
         self.load()
         calls = AsyncCalls(self.session, [self.cache])
         self.assertLess(asyncio.run(hits_in_two_turns()), 1000)
+
+
+class Threads(unittest.TestCase):
+    def test_only_the_first_stream_fails_at_once_without_a_connection(self):
+        stubs = mock.MagicMock()
+        driver = ThreadDriver(mock.Mock(), stubs, mock.Mock())
+        for _ in range(2):
+            driver._open(Open(rpc.WatchRequest(), ()))
+            driver._close()
+        calls = stubs.WatchStub.return_value.Watch.call_args_list
+        self.assertEqual([bool(call.kwargs.get("wait_for_ready")) for call in calls], [False, True])
 
 
 if __name__ == "__main__":

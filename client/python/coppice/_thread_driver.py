@@ -18,7 +18,7 @@ class ThreadDriver:
         self._kv, self._watch = rpc.KVStub(client.channel), rpc.WatchStub(client.channel)
         self._inbox: queue.SimpleQueue[tuple[Input | None, threading.Semaphore | None]] = queue.SimpleQueue()
         self._stepped = threading.Condition()
-        self._stopping = False
+        self._stopping = self._has_opened = False
         self._main = threading.Thread(target=self._run, name="coppice-cache", daemon=True)
         self._call: Any = None
         self._stream: Any = None
@@ -113,8 +113,11 @@ class ThreadDriver:
     def _open(self, effect: Open) -> None:
         self._outbox: queue.SimpleQueue[Any] = queue.SimpleQueue()
         self._outbox.put(effect.request)
+        # Unless a call waits, gRPC's blocking channel takes about 15 s to reconnect. The first failure names the cause.
+        waits, self._has_opened = self._has_opened, True
         try:
-            self._stream = self._watch.Watch(iter(self._outbox.get, None), **self._options(effect))
+            self._stream = self._watch.Watch(iter(self._outbox.get, None), wait_for_ready=waits,
+                                             **self._options(effect))
         except Exception as error:
             self._inbox.put((ended(effect, error), None))
             return
