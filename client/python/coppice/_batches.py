@@ -18,6 +18,12 @@ _WORTH_A_CALL = 32  # That many gathered reads do not wait for the callers of th
 _Key = tuple[Terms, bool, bool]  # Reads share a call if they agree in metadata, `serializable` and use of the session.
 
 
+def _may_share(request: Any) -> bool:
+    """An empty key or an old revision can fail a transaction, and a lock's key makes it linearizable."""
+    key = request.key
+    return bool(key) and not (request.revision or is_lock_key(key))
+
+
 class _Batch:
     """_Batch holds the callers that share one call. Each gets its response, or None if it must read alone."""
 
@@ -87,14 +93,13 @@ class Batcher:
 
     @staticmethod
     def takes(request: Any, terms: Terms) -> bool:
-        """A transaction would lose a read lease, or become linearizable for a lock. An old revision can fail it."""
-        key = request.key
-        return bool(key) and not (terms.leased or request.range_end or request.revision or is_lock_key(key))
+        """A transaction would lose a read lease, and a range can be too large for it."""
+        return not (terms.leased or request.range_end)
 
     async def read(self, request: Any, terms: Terms, scope: Scope, timeout: float | None) -> Any:
         key, now = (terms, request.serializable, scope.in_session), time.monotonic()
         lane = self._lanes.get(key)
-        if lane and (batch := lane.batch or self._gather(key, lane, now)):
+        if lane and _may_share(request) and (batch := lane.batch or self._gather(key, lane, now)):
             future = batch.join(request, math.inf if timeout is None else now + timeout)
             if len(batch.callers) >= batch.limit:
                 self._flush(key, lane)
@@ -110,7 +115,7 @@ class Batcher:
             timeout, now = time_left(timeout, now), time.monotonic()
             if timeout is not None and timeout <= 0:
                 timeout = -1  # gRPC rounds deadlines up, and would still send a call whose deadline has just passed.
-        lane = _Lane(now)
+        overlapped, lane = lane is not None, _Lane(now)
         self._lanes.setdefault(key, lane)
         try:
             response = await send_async(self._range, Read(self._session, request, terms, scope), timeout, {})
@@ -119,7 +124,8 @@ class Batcher:
                 self._loop.call_soon(self._flush, key, lane)  # This caller's next read can still join.
             elif self._lanes.get(key) is lane:
                 del self._lanes[key]
-        self._sizes.answered(1, response.ByteSize())
+        if overlapped or lane.batch:  # A lone caller has no use for the size.
+            self._sizes.answered(1, response.ByteSize())
         return response
 
     def stop(self) -> "list[asyncio.Task[None]]":
