@@ -146,7 +146,8 @@ def the_manual_is_what_the_saved_run_gives(out):
 def the_fleet_is_measured_without_touching_other_sections(out):
     def others(root):
         before, _, rest = (root / "docs/benchmarks.md").read_text().partition("### A fleet of agents")
-        return before, rest.partition("### Read leases")[2]
+        # The introduction names the sections that have few rounds.
+        return before.partition("## How it compares")[2], rest.partition("### Read leases")[2]
 
     shutil.copytree(ROOT / "results/benchmarks", out / "results/benchmarks")
     run("benchmarks.py", "--fleet", "--quick", "--out", out)
