@@ -24,8 +24,9 @@ struct CacheChange {
 };
 
 struct CacheOptions {
-  std::string prefix{};      // empty: all keys
-  Micros max_age = kSecond;  // a healthy cache keeps its proven staleness below this
+  std::string prefix{};  // empty: all keys
+  // A healthy cache keeps its proven staleness below this. It is clamped to between 5 ms and 1 h.
+  Micros max_age = kSecond;
   std::size_t bytes_max = 64U << 20;
   // Runs on a thread of its own, in order, after the change is readable. It may call the client,
   // but must not destroy it. If it falls `bytes_max` behind, one reload replaces its backlog.
