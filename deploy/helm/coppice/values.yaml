@@ -41,6 +41,7 @@ voters:
   # Lets one upgrade restart the voters although some are not ready. The refused upgrade prints the value.
   forceRestart: ""
   # What a voter with an empty volume does: found a new cluster, join the running one, or wait for a backup to restore.
+  # After an upgrade that finds all voters ready, `new` acts as `join`, unless the cluster is attached.
   bootstrap: new
   # A voter that has lost its volume replaces its member by itself, unless it is the only one or `bootstrap` is restore.
   rejoin: true
@@ -65,6 +66,8 @@ voters:
 learners:
   # An upgrade that leaves this value alone keeps the number set by `kubectl scale`.
   replicas: 2
+  # Lets one upgrade delete the learners' data although none is ready. The refused upgrade prints the value.
+  forceRestart: ""
   autoscaling:
     enabled: false
     minReplicas: 2
@@ -75,7 +78,7 @@ learners:
     # learners. The custom metrics API must serve coppice_read_busy_ratio.
     targetReadUtilization: 0
   storage:
-    # Without a persistent volume, a new pod copies the data from another node.
+    # Without a persistent volume, a new pod copies the data from another node. Set this in production.
     persistent: false
     # The size and class of that volume.
     size: 8Gi

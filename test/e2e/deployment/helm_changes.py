@@ -1,9 +1,11 @@
-"""Rollbacks, larger volumes and drains, each on a small release. helm.py runs them with its Operator."""
+"""Rollbacks, larger volumes, drains and outages, each on a small release. helm.py runs them with its Operator."""
 
 import json
+import re
 
 from harness import eventually
 from helm_defaults import CHART, PATIENCE_S, SMALL, UPGRADE, field, remove
+from support.kubelet import CORE
 
 INSTALL = f"helm install coppice {CHART} --set {SMALL},backup.enabled=false,tls.peer.enabled=false," \
           "tls.client.enabled=false"
@@ -85,6 +87,89 @@ def a_drain_evicts_healthy_learners_but_not_the_last_copies(operator):
     remove(operator)
 
 
+def await_ready(operator, tier, count):
+    eventually(lambda: int(field(operator, f"statefulset/coppice-{tier}", ".status.readyReplicas") or 0) == count,
+               PATIENCE_S, 0.5)
+
+
+def lose_the_voters(operator):
+    operator.run("kubectl delete pvc -l app.kubernetes.io/component=voter --wait=false")
+    operator.run("kubectl delete pod -l app.kubernetes.io/component=voter")
+    await_ready(operator, "voter", 0)
+
+
+def bootstrap(operator):
+    return field(operator, "configmap/coppice-members", ".data.BOOTSTRAP} {.data.INITIAL_CLUSTER_STATE")
+
+
+def an_upgrade_keeps_a_formed_cluster_from_being_founded_again(operator):
+    assert "--set voters.bootstrap=join" in operator.run(f"{INSTALL} --wait")
+    operator.ctl("put hello world")
+    pods = field(operator, "pods", ".items[*].metadata.uid")
+    assert "join is in effect" in operator.run(UPGRADE) and bootstrap(operator) == "join existing"
+    assert field(operator, "pods", ".items[*].metadata.uid") == pods
+    operator.run("helm rollback coppice 1")
+    assert bootstrap(operator) == "new new"
+    operator.run(f"{UPGRADE} --set voters.bootstrap=restore")
+    assert bootstrap(operator) == "restore new"
+    operator.run(f"{UPGRADE} --set voters.bootstrap=new; kubectl delete pod coppice-voter-0")
+    eventually(lambda: "world" in operator.run("kubectl exec coppice-voter-0 -- coppicectl get hello || true"),
+               PATIENCE_S, 1)
+    lose_the_voters(operator)
+    operator.run(UPGRADE)
+    assert bootstrap(operator) == "join existing"
+    eventually(lambda: any(any(pod.exits) for pod in operator.kubelet.running("coppice-voter").values()), PATIENCE_S)
+    remove(operator)
+
+
+def a_cluster_that_is_incomplete_or_attached_can_be_founded(operator):
+    """The pods stay pending, and the test sets their status."""
+    for values, ready in (("voters.replicas=3", 2), ("attach.endpoints={http://etcd:2379}", 1)):
+        notes = operator.run(f"{INSTALL},{PENDING} --set '{values}'")
+        assert ("voters.bootstrap=join" in notes) == ("attach" not in values), notes
+        for number in range(ready):
+            eventually(lambda: f"coppice-voter-{number}" in operator.run("kubectl get pods"), PATIENCE_S, 0.5)
+            operator.api.call("PATCH", f"{CORE}/pods/coppice-voter-{number}/status", {
+                "status": {"phase": "Running", "conditions": [{"type": "Ready", "status": "True"}]}})
+        await_ready(operator, "voter", ready)
+        operator.run(UPGRADE)
+        assert bootstrap(operator) == "new new"
+        remove(operator)
+
+
+def an_upgrade_during_an_outage_spares_the_learners_data(operator):
+    change = f"{UPGRADE} --set learners.flags.threads=1"
+    operator.run(f"{INSTALL},learners.replicas=2 --wait")
+    operator.run(f"{UPGRADE} --set learners.podLabels.a=b,voters.bootstrap=join")
+    operator.run("kubectl rollout status statefulset coppice-learner")
+    before = operator.kubelet.running("coppice-learner").values()
+    lose_the_voters(operator)
+    await_ready(operator, "learner", 0)
+    assert "removes learners" in operator.run(f"{UPGRADE} --set learners.replicas=1", fails=True)
+    operator.run(f"{UPGRADE} --set learners.replicas=3,proxies.flags.threads=1")
+    override = re.search(r"--set learners.forceRestart=[\w-]+", operator.run(change, fails=True))[0]
+    assert "last copy" in operator.run(f"{UPGRADE} --set learners.flags.threads=3 {override}", fails=True)
+    assert not any(pod.deleted.is_set() for pod in before)
+    operator.run(f"{change} {override}")
+    assert "removes learners" in operator.run(f"{UPGRADE} --set learners.replicas=0", fails=True)
+    remove(operator)
+
+
+def the_learners_of_the_production_example_can_change_during_an_outage(operator):
+    operator.follow("learners.storage.persistent=true", instead="learners.storage.persistent=true,"
+                    f"{SMALL},learners.replicas=1,backup.enabled=false")
+    assert bootstrap(operator) == "join existing"
+    lose_the_voters(operator)
+    await_ready(operator, "learner", 0)
+    operator.run(f"{UPGRADE} --set learners.flags.threads=1")
+    assert "removes learners" in operator.run(f"{UPGRADE} --set learners.replicas=0", fails=True)
+    operator.run(f"{UPGRADE} --set learners.autoscaling.enabled=true; {UPGRADE}")
+    remove(operator)
+
+
 CASES = [rollbacks_keep_the_count_of_a_release_installed_with_autoscaling,
          rollbacks_keep_the_count_after_autoscaling_is_turned_on, a_client_side_upgrade_never_drops_a_recorded_count,
-         the_volumes_grow_without_a_restart, a_drain_evicts_healthy_learners_but_not_the_last_copies]
+         the_volumes_grow_without_a_restart, a_drain_evicts_healthy_learners_but_not_the_last_copies,
+         an_upgrade_keeps_a_formed_cluster_from_being_founded_again,
+         a_cluster_that_is_incomplete_or_attached_can_be_founded, an_upgrade_during_an_outage_spares_the_learners_data,
+         the_learners_of_the_production_example_can_change_during_an_outage]

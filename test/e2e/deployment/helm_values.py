@@ -202,6 +202,18 @@ def changing_voters_leaves_the_pod_template_alone(helm):
     assert restored[1] != voters("voters.flags.threads=3")[1]
 
 
+def the_learners_hash_follows_only_their_pod_template(helm):
+    def learners(values):
+        done = render(helm, "--show-only=templates/learners.yaml", f"--set={values}")
+        assert done.returncode == 0, done.stderr
+        found, = (each for each in yaml.safe_load_all(done.stdout) if each["kind"] == "StatefulSet")
+        return found["spec"]["template"], found["metadata"]["annotations"]["coppice/template"]
+    plain = learners("")
+    assert plain == learners("learners.replicas=5,learners.forceRestart=a,voters.replicas=5,voters.bootstrap=join")
+    assert plain == learners("learners.autoscaling.enabled=true,learners.forceRestart=null")
+    assert plain[1] != learners("image.tag=other")[1]
+
+
 def rate_limits_change_only_their_config_map(helm):
     def objects(**values):
         done = render(helm, "-f", "-", text=yaml.safe_dump(values))
@@ -380,4 +392,4 @@ CASES = [lint_finds_nothing, bad_values_are_named, flags_reach_their_tiers, the_
          a_cpu_limit_lowers_the_default_request, the_archive_gets_its_flags_and_secrets,
          only_the_first_learners_archive, the_archive_changes_only_the_learners,
          only_learners_get_the_archives_service_account, proxies_with_a_namespace_can_allow_compaction,
-         backups_avoid_proxies_with_a_namespace]
+         backups_avoid_proxies_with_a_namespace, the_learners_hash_follows_only_their_pod_template]

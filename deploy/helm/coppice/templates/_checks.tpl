@@ -24,6 +24,7 @@
 {{- include "coppice.checkChange" (list $ (splitList "," .data.UPSTREAM)) }}
 {{- include "coppice.checkStorage" $ }}
 {{- include "coppice.checkRestart" $ }}
+{{- include "coppice.checkLearners" $ }}
 {{- else }}
 {{- if .Release.IsUpgrade }}{{ include "coppice.checkNoVoters" . }}{{ end }}
 {{- end }}
@@ -55,6 +56,27 @@ values over to later ones. */}}
 {{- $override := printf "%d-%s" $.Release.Revision (trunc 8 $hash) }}
 {{- if and $changed (lt $ready (int .spec.replicas)) (ne $.Values.voters.forceRestart $override) }}
 {{- fail (printf "this upgrade restarts the voters, but only %d of %d are ready, so the cluster could lose its quorum: repair them first, or if this upgrade is the repair, add --set voters.forceRestart=%s" $ready (int .spec.replicas) $override) }}
+{{- end }}
+{{- end }}
+{{- end }}
+
+{{/* Without a quorum no learner is ready, and the learners may have the last copy of the data. A changed pod template
+deletes their emptyDirs, from Kubernetes 1.37 all at once. Scaling down also deletes persistent volumes. */}}
+{{- define "coppice.checkLearners" -}}
+{{- $live := lookup "apps/v1" "StatefulSet" .Release.Namespace (print (include "coppice.name" .) "-learner") }}
+{{- $count := dig "spec" "replicas" 0 $live | int }}
+{{- if and $count (not (dig "status" "readyReplicas" 0 $live)) }}
+{{- $next := include "coppice.scalable" (list . "learner" "StatefulSet" .Values.learners) | fromYaml }}
+{{- $hash := get $next.metadata.annotations "coppice/template" }}
+{{- $action := "" }}
+{{- if and (not $live.spec.volumeClaimTemplates) (ne $hash (dig "metadata" "annotations" "coppice/template" "" $live)) }}
+{{- $action = "restarts learners that have no persistent volumes" }}
+{{- else if lt (dig "replicas" $count ($next.spec | default dict) | int) $count }}
+{{- $action = "removes learners" }}
+{{- end }}
+{{- $override := printf "%d-%s" .Release.Revision (trunc 8 $hash) }}
+{{- if and $action (ne (.Values.learners.forceRestart | default "") $override) }}
+{{- fail (printf "this upgrade %s, which deletes their data, but none is ready, so that may be the last copy: repair the cluster first, or back up the learners (docs/operating/disaster-recovery.md) and add --set learners.forceRestart=%s" $action $override) }}
 {{- end }}
 {{- end }}
 {{- end }}

@@ -39,17 +39,22 @@ autoscaler may have set, unless the value has changed since the last upgrade. Ta
 apiVersion: apps/v1
 kind: {{ $kind }}
 metadata: {{- include "coppice.metadata" (list $ $component (print "-" $component)) | nindent 2 }}
-{{- if include "coppice.pinsReplicas" . }}
+{{- $pins := include "coppice.pinsReplicas" . }}
+{{- if or (eq $component "learner") (not $pins) }}
+  annotations:
+{{- end }}
+{{- if eq $component "learner" }}
+    coppice/template: {{ include "coppice.learnerTemplate" $ | sha256sum | quote }}
+{{- end }}
+{{- if $pins }}
 spec:
   {{- /* An autoscaler does not scale up from 0, so it must not begin there. */}}
   replicas: {{ $live.spec.replicas | default (ternary 0 $tier.autoscaling.minReplicas (empty $before)) | int }}
 {{- else if include "coppice.autoscaled" $tier }}
-  annotations:
     coppice/replicas: autoscaled
 spec:
 {{- else }}
   {{- $wanted := int $tier.replicas }}
-  annotations:
     coppice/replicas: {{ quote $wanted }}
 spec:
   replicas: {{ if eq $before (toString $wanted) }}{{ int $live.spec.replicas }}{{ else }}{{ $wanted }}{{ end }}

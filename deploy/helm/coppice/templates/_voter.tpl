@@ -42,6 +42,20 @@ down. Takes $. */}}
         - {name: data, mountPath: /var/lib/coppice}
 {{- end }}
 
+{{/* The effective voters.bootstrap. Once an upgrade has found all voters ready, `new` stands for `join`, so that voters
+that all lose their volumes found no empty cluster. The members ConfigMap remembers that through an outage. An attached
+cluster may be founded again, because etcd has its data. Takes $. */}}
+{{- define "coppice.bootstrap" -}}
+{{- $name := include "coppice.name" . }}{{ $bootstrap := .Values.voters.bootstrap }}
+{{- if and (eq $bootstrap "new") (not (include "coppice.etcd" .)) }}
+{{- with (lookup "v1" "ConfigMap" .Release.Namespace (print $name "-members")).data }}
+{{- $ready := lookup "apps/v1" "StatefulSet" $.Release.Namespace (print $name "-voter") | dig "status" "readyReplicas" 0 | int }}
+{{- if or (eq (get . "BOOTSTRAP") "join") (ge $ready (len (splitList "," .UPSTREAM))) }}{{ $bootstrap = "join" }}{{ end }}
+{{- end }}
+{{- end }}
+{{- $bootstrap }}
+{{- end }}
+
 {{/* The history to keep unless a flag says otherwise; empty keeps all. Compaction cannot be undone, so only a cluster
 that is known to be new gets a default, and the members ConfigMap remembers it. Takes $. */}}
 {{- define "coppice.defaultRetention" -}}

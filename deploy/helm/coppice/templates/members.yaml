@@ -1,5 +1,6 @@
 {{- include "coppice.check" . }}
 {{- $name := include "coppice.name" . }}
+{{- $bootstrap := include "coppice.bootstrap" . }}
 {{- $members := list }}{{ $urls := list }}
 {{- range until (int .Values.voters.replicas) }}
 {{- $url := printf "%s://%s-voter-%d.%s-voter.%s:2380" (include "coppice.peerScheme" $) $name . $name (include "coppice.domain" $) }}
@@ -16,10 +17,10 @@ data:
   {{- if or (include "coppice.etcd" .) (dig "data" "ATTACHED" "" (lookup "v1" "ConfigMap" .Release.Namespace (print $name "-members"))) }}
   ATTACHED: "true"
   {{- end }}
-  BOOTSTRAP: {{ .Values.voters.bootstrap }}
+  BOOTSTRAP: {{ $bootstrap }}
   DEFAULT_RETENTION: {{ include "coppice.defaultRetention" . | quote }}
   INITIAL_CLUSTER: {{ join "," $members | quote }}
-  INITIAL_CLUSTER_STATE: {{ ternary "existing" "new" (eq .Values.voters.bootstrap "join") }}
+  INITIAL_CLUSTER_STATE: {{ ternary "existing" "new" (eq $bootstrap "join") }}
   INITIAL_CLUSTER_TOKEN: {{ .Values.clusterToken | default (printf "%s/%s" .Release.Namespace $name) | quote }}
   {{- /* A single voter has nobody to ask, and with --rejoin it would refuse to found the cluster. */}}
   REJOIN: {{ gt (int .Values.voters.replicas) 1 | quote }}
