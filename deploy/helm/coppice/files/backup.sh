@@ -88,7 +88,11 @@ expire() {
 for part in coppicectl-??????.part backup-*.db.part; do flock -n "$part" rm -f -- "$part" || true; done
 file=backup-$(date -u +%Y%m%dT%H%M%SZ).db
 if [ -e latest.db ]; then make_room $(($(stat -L -c %s latest.db) * 11 / 10)) || true; fi
-until output=$(coppicectl snapshot save "$file" 2>&1); do
+# During an outage, an unconfirmed backup is the best that there is. With image.tag, the chart can run this script in
+# the previous release's image, which saves such a backup without the flag.
+options=()
+if [[ $(coppicectl snapshot save --help) == *--allow-unconfirmed* ]]; then options=(--allow-unconfirmed); fi
+until output=$(coppicectl snapshot save "${options[@]}" "$file" 2>&1); do
   echo "$output" >&2
   [[ $output =~ "No space left on device"|"Disk quota exceeded" ]] || exit 1
   wanted=$(($(free_bytes) * 3 / 2 + 1))
