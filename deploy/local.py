@@ -9,7 +9,8 @@
   deploy/local.sh up --attach-etcd URLS [...]
                                   the same, in front of a running etcd; waits until its data is copied.
                                   Writes of the cluster's clients go to that etcd. See `up --help`.
-  deploy/local.sh down            stop every process and remove --dir
+  deploy/local.sh down [--force]  stop every process and remove --dir
+                                  --force: even if the cluster may have taken over from etcd
   deploy/local.sh status          a line for each process
   deploy/local.sh endpoints ROLE  client addresses of voter, learner or proxy: host:port,host:port
   deploy/local.sh leader          the name of the voter that leads
@@ -55,7 +56,7 @@ ATTACH_OPTIONS = (("etcd", "URLS", "client URLs of the etcd to attach to, separa
                   ("user", "NAME", "an etcd user with the role root"),
                   ("password-file", "FILE", "holds that user's password"))
 PROBLEM_PATIENCE_S = 10  # long enough for the leader to try etcd's other members
-MODE_LOADING = 1  # of the metric coppice_attach_mode
+MODE_LOADING, MODE_FENCING, MODE_OWN = 1, 3, 4  # of the metric coppice_attach_mode
 
 
 def default_dir():
@@ -182,10 +183,28 @@ def refuse_other_shape(cluster, args):
                            f"{cluster.config['base_port']}; first: {LOCAL_COMMAND} down")
 
 
-def down(cluster, _args):
+def refuse_last_copy(cluster: Cluster) -> None:
+    """Raises unless the leader of an attached cluster confirms that etcd is still the store."""
+    name = cluster.leader()
+    mode = cluster.scrape(name, False).get("coppice_attach_mode") if name and cluster.pid(name) else None
+    force = f"To delete it anyway: {LOCAL_COMMAND} down --force"
+    if mode is None:
+        raise ClusterError("no leader answers, so this cluster may have taken over from etcd and hold the only copy "
+                           f"of its data. To find out, start it: {LOCAL_COMMAND} up\n{force}")
+    if mode == MODE_FENCING:
+        raise ClusterError("this cluster is taking over from etcd, which would stay fenced. Wait for the cutover, "
+                           f"or run `coppicectl attach abort`. {force}")
+    if mode == MODE_OWN:
+        raise ClusterError("this cluster has taken over from etcd, which lacks all later writes. "
+                           f"Back it up with `coppicectl snapshot save`. {force}")
+
+
+def down(cluster, args):
     if cluster.config is None:
         print(f"nothing to stop in {cluster.folder}")
         return
+    if saved_attach_flags(cluster) and not args.force:
+        refuse_last_copy(cluster)
     for name in cluster.stop(cluster.config["names"]):
         print(f"{name} did not stop in time and was killed", file=sys.stderr)
     shutil.rmtree(cluster.folder)
@@ -321,6 +340,8 @@ def parse_args():
             sub.add_argument("--auth", action="store_true", help="with authentication and a peer secret")
             for name, kind, text in ATTACH_OPTIONS:
                 sub.add_argument(f"--attach-{name}", metavar=kind, help=text)
+        elif verb == "down":
+            sub.add_argument("--force", action="store_true", help="even if the cluster may have taken over from etcd")
         elif verb == "endpoints":
             sub.add_argument("role", choices=["voter", "learner", "proxy"])
         elif verb in ("remove-voter", "start", "stop", "kill", "pid", "pause", "resume", "logs"):

@@ -25,6 +25,8 @@ if os.path.exists(os.path.join(os.path.dirname(__file__), "stubborn-" + name)):
 class Handler(http.server.BaseHTTPRequestHandler):
     def do_GET(self):
         body = b"etcd_server_is_leader %d\\n" % (name == "v2")
+        if os.path.exists(mode := os.path.join(os.path.dirname(__file__), "mode")):
+            body = b"etcd_server_is_leader 1\\ncoppice_attach_mode %s\\n" % open(mode, "rb").read()
         self.send_response(503 if os.path.exists(os.path.join(os.path.dirname(__file__), "unready")) else 200)
         self.send_header("Content-Length", str(len(body)))
         self.end_headers()
@@ -67,7 +69,7 @@ class LocalTest(unittest.TestCase):
             os.chmod(path, 0o755)
         self.dir = os.path.join(self.top, "cluster")
         self.port = free_base_port()
-        self.addCleanup(self.local, "down")
+        self.addCleanup(self.local, "down", "--force")
 
     def local(self, *words):
         return subprocess.run([os.path.join(ROOT, "deploy", "local.sh"), "--dir", self.dir,
@@ -219,6 +221,23 @@ class LocalTest(unittest.TestCase):
         done = self.attach([{"mode": "diverged", "problem": "etcd was restored"}] * 2)
         self.assertEqual(done.returncode, 1)
         self.assertIn("cannot follow etcd: etcd was restored", done.stderr)
+
+    def test_down_spares_a_cluster_that_may_have_taken_over_from_etcd(self):
+        self.assertEqual(self.attach([{}]).returncode, 0)
+        for mode, cause in (("3", "is taking over from etcd"), ("4", "has taken over from etcd")):
+            self.install("mode", mode)
+            self.assertRegex(self.bad("down"), cause + r".*: \S+ --dir \S+ down --force")
+        self.assertEqual(self.states(), {"v1": "ready", "l1": "ready"})
+        self.good("stop", "v1")
+        self.assertIn("no leader answers", self.bad("down"))
+        self.good("down", "--force")
+        self.assertFalse(os.path.exists(self.dir))
+
+    def test_down_removes_a_cluster_that_follows_etcd(self):
+        self.assertEqual(self.attach([{}]).returncode, 0)
+        self.install("mode", "2")
+        self.good("down")
+        self.assertFalse(os.path.exists(self.dir))
 
     def test_wrong_attach_options_create_nothing(self):
         etcd = "--attach-etcd=http://127.0.0.1:1"

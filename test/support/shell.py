@@ -29,8 +29,8 @@ class Shell:
     def close(self):
         local = os.path.join(self.folder, "local")
         if os.path.exists(local):  # Its processes are not in the shell's process group.
-            subprocess.run([os.path.join(ROOT, "deploy", "local.sh"), "down"], capture_output=True, check=False,
-                           env=dict(os.environ, COPPICE_LOCAL_DIR=local))
+            subprocess.run([os.path.join(ROOT, "deploy", "local.sh"), "down", "--force"], capture_output=True,
+                           check=False, env=dict(os.environ, COPPICE_LOCAL_DIR=local))
         with contextlib.suppress(ProcessLookupError):
             os.killpg(self.bash.pid, signal.SIGKILL)
         self.bash.wait()
