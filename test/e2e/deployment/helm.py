@@ -308,7 +308,7 @@ def a_voter_that_lost_its_volume_is_replaced(operator):
     gone, = before - set(operator.ctl("member list").splitlines())
     assert ", coppice-voter-2," in gone, gone
     log = (operator.folder / "coppice-voter-2.log").read_text()
-    assert log.count("asking to rejoin it") == 1 and "cannot start" not in log, log[-2000:]
+    assert log.count("joining cluster") == 1 and "cannot start" not in log, log[-2000:]
 
 
 def assert_members(operator, count):
