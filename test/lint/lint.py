@@ -1,6 +1,7 @@
 #!/usr/bin/env python3
 """Runs flake8, mypy and shellcheck on every script that test/lint/lint_exempt.txt does not list.
 With --ci it also runs gofmt, go vet and ESLint. go vet checks whole packages, and downloads their modules.
+If a module needs a newer Go than the one on PATH, micromamba installs conda-forge's.
 
 Tests (*_test.py, and test/ except the runner and the linters) need no type annotations.
 The last line is `N passed, N failed`.
@@ -15,6 +16,10 @@ import sys
 import tempfile
 from pathlib import Path
 
+sys.path.insert(0, str(Path(__file__).resolve().parents[1]))
+
+from support import conda  # noqa: E402
+
 ROOT = Path(__file__).resolve().parents[2]
 TOOLCHAIN = ROOT / "build" / "toolchain"
 # Where deploy/setup.sh installed the linters. The python3 on PATH may lack them.
@@ -25,6 +30,7 @@ TYPED_TEST_FOLDERS = ("test/lint/", "test/runner/")
 ESLINT = ["/usr/bin/eslint", "--no-eslintrc", "--format=unix", f"--config={ROOT}/test/lint/eslint.json"]
 # gofmt exits with 0 when it lists files.
 GOFMT = ["sh", "-c", 'files=$(gofmt -l "$@") && [ -z "$files" ] || ! printf "%s: run gofmt -w\\n" $files', "gofmt"]
+FAIL = ["sh", "-c", 'echo "$0"; exit 1']
 ENVIRONMENT = {
     "MYPYPATH": ":".join(IMPORT_FOLDERS),
     "NODE_PATH": "/usr/share/nodejs",  # only Debian's own Node.js looks there by default
@@ -54,20 +60,31 @@ def go_version(text: str) -> tuple[int, ...]:
     return tuple(map(int, found.groups())) if found else ()
 
 
+def go_for(module: Path) -> str | None:
+    """Returns a Go that is new enough for the module, or None."""
+    wanted = go_version((module / "go.mod").read_text(encoding="utf-8"))
+
+    def suits(go: str) -> bool:
+        return go_version(subprocess.check_output([go, "version"], text=True)) >= wanted
+    if suits("go"):
+        return "go"
+    newer = conda.installed("go-nocgo", "go")
+    return str(newer) if newer and suits(str(newer)) else None
+
+
 def vet_commands(root: Path, sources: list[str], scratch: Path) -> dict[str, list[str]]:
     """Returns a run of go vet for each package of these sources."""
     runs = {}
     for package in sorted({Path(name).parent for name in sources}):
-        command = ["env", f"--chdir={package}", "go", "vet"]
         module = next((root / up for up in (package, *package.parents) if (root / up / "go.mod").exists()), None)
-        if module is None:
-            runs[f"go vet {package}"] = command + sorted(path.name for path in (root / package).glob("*.go"))
-            continue
-        installed = subprocess.check_output(["go", "version"], text=True)
-        if go_version((module / "go.mod").read_text(encoding="utf-8")) > go_version(installed):
-            print(f"skip go vet {package}: its go.mod needs a newer Go", flush=True)
-            continue
-        if not (module / "go.sum").exists():
+        go = go_for(module) if module else "go"
+        command = ["env", f"--chdir={package}", str(go), "vet"]
+        if go is None:
+            command = [*FAIL, f"{package}: its go.mod needs a newer Go. Put one on PATH, or install micromamba "
+                              "and delete build/conda/go-nocgo to get conda-forge's newest."]
+        elif module is None:
+            command += sorted(path.name for path in (root / package).glob("*.go"))
+        elif not (module / "go.sum").exists():
             # Go must complete the requirements, and does so in a copy.
             copy = shutil.copy(module / "go.mod", scratch / f"{len(runs)}.mod")
             command += ["-mod=mod", f"-modfile={copy}"]

@@ -18,9 +18,8 @@ EXPECTED_SKIPS = re.compile("|".join([
     r"Polling\.NothingNeedsANewDescriptorAfterTheStart",
     r"StallTest\.AFlushWithoutADescriptorWaitsForOneAndTheStoreGoesOn",
     r"Accounting\.AMillionNamesTakeLessThanAMebibyte",
-    # Debian 12 lacks these programs.
+    # Debian 12 lacks this program.
     r"^ctl_completion\.py: completion in pwsh:",
-    r"^lint\.py: go vet .* needs a newer Go",
     # The step `deployment` builds that etcd, and repeats the suite.
     r"^backup\.py: the same with etcd v",
 ]))

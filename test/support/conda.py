@@ -19,7 +19,7 @@ def program(package, name):
     return installed(package, name)
 
 
-def installed(package, name):
+def installed(package: str, name: str) -> Path | None:
     """Like program, but ignores PATH, which may have a version that is too old."""
     folder = Path(os.environ.get("COPPICE_CONDA_DIR") or Path(__file__).resolve().parents[2] / "build" / "conda")
     prefix = folder.resolve() / package
