@@ -2,8 +2,8 @@ coppice_library(learner
   SOURCES affiliation_file.cc find_cluster.cc flags.cc heartbeat_link.cc identity_file.cc
           learner.cc log_tail.cc kept_store_monitor.cc kept_stores.cc
           archive/archiver.cc archive/audit.cc archive/auditor.cc
-          archive/base_writer.cc archive/recorder.cc archive/segment_spool.cc
-          archive/shipper.cc archive/time_confirmer.cc archive/uploader.cc
+          archive/base_writer.cc archive/log_fetcher.cc archive/recorder.cc
+          archive/segment_spool.cc archive/shipper.cc archive/time_confirmer.cc archive/uploader.cc
   DEPS archive node disk mvcc_rocksdb replica api io base)
 
 coppice_binary(coppice-learner

@@ -13,10 +13,11 @@ endif()
 
 # Only the learner's program and coppicectl link this. It loads libcurl when an archive is in S3.
 coppice_library(archive_s3
-  SOURCES targets/http.cc targets/open.cc targets/s3.cc targets/web_identity.cc
-  DEPS archive backup OpenSSL::Crypto ${CMAKE_DL_LIBS})
+  SOURCES targets/http.cc targets/open.cc targets/s3.cc targets/signature.cc targets/web_identity.cc
+  DEPS archive OpenSSL::Crypto ${CMAKE_DL_LIBS})
 target_include_directories(archive_s3 SYSTEM PRIVATE ${CURL_INCLUDE_DIRS})
 
 coppice_test(archive_test
-  SOURCES object_test.cc restore_test.cc retention_test.cc targets/targets_test.cc
-  DEPS archive disk)
+  SOURCES object_test.cc restore_test.cc retention_test.cc targets/signature_test.cc
+          targets/targets_test.cc
+  DEPS archive archive_s3 disk)

@@ -21,6 +21,13 @@ constexpr Micros kGrowthMin = 5 * kSecond;
 constexpr Micros kGrowthMax = 60 * kSecond;
 constexpr Micros kBehindAfter = 60 * kSecond;  // beyond the interval
 constexpr const char* kEmptySpool = "the learner began with an empty spool";
+constexpr const char* kNotSpooled = "the learner restarted after entries that it had not spooled: ";
+
+Revision RevisionOf(const mvcc::Store& store) {
+  Revision revision = 0;
+  store.Visit([&revision](const mvcc::ReadView& view) { revision = view.revision; });
+  return revision;
+}
 
 }  // namespace
 
@@ -87,7 +94,28 @@ void Archiver::Start() {
   if (unchecked_ && !recorder_->chain().starts_with(archive::LearnerFolder(name_) + "/")) {
     EndChain("the learner was renamed");
   }
+  if (recorder_) EndForeignChain();
+  if (recorder_ && tier_.core().applied() > recorder_->last()) FetchUnspooled();
   Tick();
+}
+
+// The store does not wait for the spool, so the earlier process may have flushed entries that it
+// had not spooled.
+void Archiver::FetchUnspooled() {
+  const replica::LogPosition stored = Now().own.lineage.last;
+  const replica::LogPosition after = recorder_->Skip(stored, RevisionOf(tier_.core().store()));
+  COPPICE_LOG(kInfo, "fetching entries {} to {} again for the archive", after.index.value() + 1,
+              stored.index.value());
+  fetcher_.emplace(tier_, LogFetcher::Wanted{after, stored, kUnspooledBytesMax},
+                   std::bind_front(&Archiver::Fetched, this));
+}
+
+void Archiver::Fetched(StatusOr<std::vector<EntryPtr>> entries) {
+  fetcher_.reset();
+  if (!entries.ok()) return EndChain(kNotSpooled + std::string(MessageOf(entries.status())));
+  Segment segment = recorder_->Fill(*std::move(entries), Now());
+  segment.header.log_cost = schedule_.Logged(segment.bytes);
+  Ship(std::move(segment));
 }
 
 void Archiver::Resumed(const Shipper::Resumption& found) {
@@ -96,7 +124,7 @@ void Archiver::Resumed(const Shipper::Resumption& found) {
   if (!found.log_whole) return ObjectsLost("the target lost a part of the log");
   const Recorder::Moment moment = Now();
   schedule_.HasBase(moment.now - std::max<Micros>(moment.wall - found.base->through, 0));
-  auditor_.Based(*found.base);
+  auditor_.Based(*found.base, found.log);
 }
 
 void Archiver::Shipped(const archive::Name& segment) {
@@ -119,6 +147,9 @@ void Archiver::Applied(std::span<const EntryPtr> entries, const mvcc::ApplyOutpu
   if (recorder_ && recorder_->resuming()) EndForeignChain();
   if (!recorder_) return;
   if (!recorder_->Add(entries, out)) return EndSkippedChain();
+  if (fetcher_ && recorder_->bytes() > kUnspooledBytesMax) {
+    return EndChain(kNotSpooled + std::string("too many others came while it fetched them"));
+  }
   if (recorder_->full()) Seal();
 }
 
@@ -164,10 +195,8 @@ bool Archiver::MayBeginChain() const {
 }
 
 void Archiver::BeginChain() {
-  const mvcc::Store& store = tier_.core().store();
-  Revision revision = 0;
-  store.Visit([&revision](const mvcc::ReadView& view) { revision = view.revision; });
-  recorder_.emplace(archive::ChainName(name_, tier_.runtime().host().RandomId()), Now(), revision);
+  recorder_.emplace(archive::ChainName(name_, tier_.runtime().host().RandomId()), Now(),
+                    RevisionOf(tier_.core().store()));
   schedule_.NeedsBase();
   auditor_.ChainBegan(recorder_->chain());
 }
@@ -177,15 +206,14 @@ void Archiver::EndForeignChain() {
 }
 
 void Archiver::EndSkippedChain() {
-  const bool restarted = recorder_->resuming();
   if (!recorder_->empty()) Seal();
-  EndChain(restarted ? "the learner restarted after entries that it had not spooled, or missed some"
-                     : "the learner installed a snapshot");
+  EndChain("the learner installed a snapshot");
 }
 
 void Archiver::EndChain(const std::string& why) {
   if (!recorder_) return;
   recorder_.reset();
+  fetcher_.reset();
   unchecked_ = false;
   gap_ = why;
   RecordGap(why);
@@ -224,15 +252,18 @@ void Archiver::SealIfDue() {
 }
 
 void Archiver::Seal() {
-  std::optional<Segment> segment = EndSegment();
-  if (!segment) return;
+  if (std::optional<Segment> segment = EndSegment()) Ship(*std::move(segment));
+}
+
+void Archiver::Ship(Segment segment) {
   sealed_at_ = loop_.now();
-  const Status added = shipper_.Add(*std::move(segment));
+  const Status added = shipper_.Add(std::move(segment));
   if (!added.ok()) EndChain(std::string(MessageOf(added)));
 }
 
 // The apply pipeline may have put entries into the store that the loop has not seen.
 void Archiver::Finish() {
+  fetcher_.reset();
   mvcc::Store& store = tier_.core().store();
   Index stored;
   store.Visit([&stored](const mvcc::ReadView& view) { stored = view.applied; });

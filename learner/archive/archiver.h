@@ -6,12 +6,14 @@
 #include <optional>
 #include <span>
 #include <string>
+#include <vector>
 
 #include "common/node/store_tier.h"
 #include "common/ui/figures.h"
 #include "learner/archive/auditor.h"
 #include "learner/archive/base_schedule.h"
 #include "learner/archive/base_writer.h"
+#include "learner/archive/log_fetcher.h"
 #include "learner/archive/options.h"
 #include "learner/archive/recorder.h"
 #include "learner/archive/shipper.h"
@@ -48,6 +50,8 @@ class Archiver {
   void AddGauges();
   ui::ArchiveFigures Figures() const;  // any thread
   void Resumed(const Shipper::Resumption& found);
+  void FetchUnspooled();
+  void Fetched(StatusOr<std::vector<EntryPtr>> entries);
   void Shipped(const archive::Name& segment);
   Recorder::Moment Now() const;
   void Tick();
@@ -62,6 +66,7 @@ class Archiver {
   std::optional<Segment> EndSegment();
   void SealIfDue();
   void Seal();
+  void Ship(Segment segment);
   void CheckDisk();
   void BeginBaseOrPrune();
   void BaseEnded(const StatusOr<archive::Name>& base);
@@ -85,6 +90,7 @@ class Archiver {
   std::optional<Recorder> recorder_;  // none during a gap
   bool unchecked_ = false;  // its chain is the earlier process's, and the target is not checked yet
   std::string gap_;         // why the last chain ended, or needed a new base
+  std::optional<LogFetcher> fetcher_;  // while the recorder lacks entries that it has skipped
   TimeConfirmer confirmer_{tier_};
   BaseSchedule schedule_{options_.base_interval};
   int snapshots_without_space_ = 0;  // at the last tick

@@ -25,7 +25,8 @@ void Auditor::ChainBegan(const std::string& chain) {
   if (!survey_.empty()) own_chains_.insert(chain);
 }
 
-void Auditor::Based(const archive::Name& base) {
+void Auditor::Based(const archive::Name& base, const std::deque<archive::Name>& listed) {
+  for (const archive::Name& segment : listed) audit_.Listed(segment);
   audit_.Based(base);
   Tick();
 }

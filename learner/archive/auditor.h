@@ -1,5 +1,6 @@
 #pragma once
 
+#include <deque>
 #include <functional>
 #include <memory>
 #include <set>
@@ -31,7 +32,8 @@ class Auditor {
   // Looks for earlier bases of this learner, until a listing succeeds. Before any other call.
   void Survey(const std::string& learner) { survey_ = archive::LearnerFolder(learner); }
   void ChainBegan(const std::string& chain);
-  void Based(const archive::Name& base);
+  // `listed` are segments after the base, of an earlier process.
+  void Based(const archive::Name& base, const std::deque<archive::Name>& listed = {});
   void Shipped(const archive::Name& segment);
   // Call it about once a second.
   void Tick();

@@ -38,6 +38,14 @@ class Recorder {
   // Continues the chain of an earlier process. The learner may still have to apply up to `last`.
   explicit Recorder(const archive::Header& last);
 
+  // While resuming: goes on after `stored`, the last entry of a store that is ahead of the chain.
+  // Nothing is sealed until Fill. Returns the position after which Fill's entries begin.
+  replica::LogPosition Skip(replica::LogPosition stored, Revision revision);
+  // Returns the segment of the skipped entries. Their events are gone, so it has no digest. It
+  // therefore begins with the last entry of the segment before: a replay compares the digest only
+  // of a segment that it applies whole.
+  Segment Fill(std::vector<EntryPtr> entries, const Moment& moment);
+
   // Takes a batch that was applied. Returns false if entries before it are missing.
   bool Add(std::span<const EntryPtr> entries, const mvcc::ApplyOutput& out);
   // Whether the learner now follows another history. While resuming, ask this before each Add.
@@ -53,12 +61,14 @@ class Recorder {
   Revision revision() const { return next_.name.revision; }
   // No entry was added to the earlier process's.
   bool resuming() const { return resuming_; }
-  bool empty() const { return entries_.empty(); }
+  bool empty() const { return entries_.empty() && !skipped_; }
+  std::size_t bytes() const { return bytes_; }
   bool full() const { return bytes_ >= kSegmentBytes; }
 
  private:
   archive::Header next_;  // describes `entries_`; `through` and the lineage are the last segment's
-  Term term_;             // of the last entry
+  std::optional<archive::Header> skipped_;  // describes the entries that Fill will get
+  Term term_;                               // of the last entry
   std::vector<EntryPtr> entries_;
   std::size_t bytes_ = 0;
   bool has_stamp_ = false;  // among `entries_`

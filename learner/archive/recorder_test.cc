@@ -80,6 +80,38 @@ TEST_F(RecorderTest, ResumesWithinABatch) {
             archive::EncodeObject(expected.header, expected.entries));
 }
 
+TEST_F(RecorderTest, SealsSkippedEntriesBeforeThoseThatCameMeanwhile) {
+  ASSERT_TRUE(Add(recorder_, 11, 12));
+  const Segment spooled = *recorder_.Seal(At(1, 12));
+  const std::vector entries{spooled.entries.back(),
+                            Entry::Make(Term(1), Index(13), RecordKind::kControl,
+                                        mvcc::BeginStampEntry({9 * kSecond, 5 * kSecond, true}))};
+  Recorder resumed(spooled.header);
+  EXPECT_EQ(resumed.Skip({Index(13), Term(1)}, 13), (replica::LogPosition{Index(11), Term(1)}));
+  EXPECT_FALSE(resumed.empty());
+  ASSERT_TRUE(Add(resumed, 14, 15));
+  EXPECT_FALSE(resumed.Seal(At(2, 15)));
+  const archive::Header filled = resumed.Fill(entries, At(2, 15)).header;
+  EXPECT_EQ(filled.name, (archive::Name{archive::Kind::kSegment, resumed.chain(), Index(13),
+                                        9 * kSecond, 12, 13, 9 * kSecond}));
+  EXPECT_EQ(filled.previous, spooled.header.name.ToString());
+
+  Recorder unbroken(filled);
+  ASSERT_TRUE(Add(unbroken, 14, 15));
+  const archive::Header found = resumed.Seal(At(3, 15))->header;
+  EXPECT_EQ(archive::EncodeObject(found), archive::EncodeObject(unbroken.Seal(At(3, 15))->header));
+  EXPECT_EQ(found.doubts.EndOf(5 * kSecond), 9 * kSecond);
+}
+
+TEST_F(RecorderTest, SkipsFromTheEarlierTermIfItsLastEntryBeganOne) {
+  Recorder::Moment moment = At(1, 10);
+  moment.own.lineage = {std::make_shared<const replica::TermStarts>(
+                            replica::TermStarts{{{Index(10), Term(5)}, Term(3), 1}}),
+                        {Index(10), Term(5)}};
+  Recorder resumed(Recorder("l1/1", moment, 10).Seal(moment)->header);
+  EXPECT_EQ(resumed.Skip({Index(20), Term(6)}, 10), (replica::LogPosition{Index(9), Term(3)}));
+}
+
 TEST_F(RecorderTest, DoesNotResumeInAnotherHistory) {
   const Recorder resumed(recorder_.Seal(At(1, 10))->header);
   EXPECT_FALSE(resumed.Contradicts(At(2, 3).own));

@@ -5,6 +5,8 @@
 #include <utility>
 #include <vector>
 
+#include "learner/archive/audit.h"
+
 namespace coppice::learner {
 namespace {
 
@@ -62,9 +64,11 @@ StatusOr<Shipper::Resumption> ReadResumption(archive::Target& target,
                                       }));
   if (!found.base) return found;
   Index next = found.base->last + 1;
-  const auto extend = [&next](const archive::Name& segment) {
+  const auto extend = [&](const archive::Name& segment) {
     if (Index(segment.number) > next) return false;
     next = segment.last + 1;
+    if (segment.last < spooled.first.name.last) found.log.push_back(segment);
+    if (found.log.size() > Audit::kRotatedMax) found.log.pop_front();
     return true;
   };
   COPPICE_RETURN_IF_ERROR(target.List(archive::FolderOf(archive::Kind::kSegment, chain),

@@ -25,6 +25,7 @@ class Shipper {
   struct Resumption {
     std::optional<archive::Name> base;  // the newest that it has had; it may be lost
     bool log_whole = true;              // from there to the spool
+    std::deque<archive::Name> log{};    // the newest segments of that stretch
   };
   struct Events {
     std::function<void(const Resumption& found)> checked;  // the answer to Resume

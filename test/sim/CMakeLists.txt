@@ -32,7 +32,7 @@ coppice_test(sim_tree_test LONG
   DEPS sim)
 
 coppice_test(sim_archive_test LONG
-  SOURCES archive/faults_test.cc
+  SOURCES archive/faults_test.cc archive/restart_test.cc
   DEPS sim)
 
 coppice_test(sim_distance_test

@@ -1,6 +1,7 @@
 """S3 servers on loopback: a mock of S3 and STS that checks signatures and injects faults, SeaweedFS and MinIO."""
 
 import base64
+import calendar
 import contextlib
 import dataclasses
 import hashlib
@@ -35,13 +36,14 @@ ERRORS = {"SlowDown": 503, "InternalError": 500, "AccessDenied": 403, "Temporary
           "NoSuchBucket": 404, "InvalidAccessKeyId": 403, "InvalidToken": 400, "SignatureDoesNotMatch": 403,
           "XAmzContentSHA256Mismatch": 400, "AuthorizationHeaderMalformed": 400, "InvalidArgument": 400,
           "InvalidRequest": 400, "BadDigest": 400, "InvalidObjectState": 403, "ExpiredToken": 400,
-          "InvalidIdentityToken": 400}
+          "InvalidIdentityToken": 400, "RequestTimeTooSkewed": 403}
 # Replies of status 200 that are no success, and pages of a gateway.
 PAGES = {"late error": (200, b" <Error><Code>InternalError</Code></Error>"),
          "login page": (200, b"<html>Log in</html>"), "no route": (404, b"<html>No route</html>")}
 ROLE = "arn:aws:iam::111122223333:role/archive"
 PAGE_TOKEN_MARK = "a+b/c=&d"  # characters that a query must encode
 SERVER_START_S = 120
+SKEW_MAX_S = 15 * 60
 
 
 class Keys(NamedTuple):
@@ -58,7 +60,7 @@ def scope_of(date: str) -> str:
 
 
 def signature(secret: str, method: str, target: str, signed: Mapping[str, str]) -> str:
-    """Computes a SigV4 signature. The path and the query are decoded first, so the sender's encoding does not count."""
+    """Computes a SigV4 signature. As S3 does, it decodes the path and the query, and encodes them canonically."""
     path, _, query = target.partition("?")
     pairs = sorted((quote(name, ""), quote(value, "")) for name, value in parse_qsl(query, keep_blank_values=True))
     canonical = "\n".join([method, quote(unquote(path)), "&".join(map("=".join, pairs)),
@@ -215,8 +217,11 @@ class Handler(http.server.BaseHTTPRequestHandler):
     def check_signature(self, body: bytes) -> str:
         """Returns an error code, or ""."""
         found = AUTHORIZATION.fullmatch(self.headers.get("authorization", ""))
-        if not found or found[2] != scope_of(self.headers.get("x-amz-date", "")):
+        date = self.headers.get("x-amz-date", "")
+        if not found or not re.fullmatch(r"\d{8}T\d{6}Z", date) or found[2] != scope_of(date):
             return "AuthorizationHeaderMalformed"
+        if abs(calendar.timegm(time.strptime(date, "%Y%m%dT%H%M%SZ")) - time.time()) > SKEW_MAX_S:
+            return "RequestTimeTooSkewed"
         keys = next((keys for keys in self.server.keys if keys.id == found[1]), None)
         if not keys:
             return "InvalidAccessKeyId"
@@ -224,9 +229,12 @@ class Handler(http.server.BaseHTTPRequestHandler):
             return "InvalidToken"
         if self.headers.get("x-amz-content-sha256") != hashlib.sha256(body).hexdigest():
             return "XAmzContentSHA256Mismatch"
-        signed = {name: self.headers.get(name, "") for name in found[3].split(";")}
-        required = {"host", *(name.lower() for name in self.headers.keys() if name.lower().startswith("x-amz-"))}
-        if required - set(signed) or found[4] != signature(keys.secret, self.command, self.path, signed):
+        sent, names = {name.lower() for name in self.headers.keys()}, found[3].split(";")
+        required = {"host", *(name for name in sent if name.startswith("x-amz-") or name == "content-type")}
+        if names != sorted(set(names)) or not required <= set(names) <= sent:
+            return "SignatureDoesNotMatch"
+        signed = {name: ",".join(self.headers.get_all(name, [])) for name in names}
+        if found[4] != signature(keys.secret, self.command, self.path, signed):
             return "SignatureDoesNotMatch"
         return ""
 

@@ -66,7 +66,11 @@ StatusOr<Curl> OpenCurl() {
                                   "package libcurl4, or your system's libcurl: {}",
                                   dlerror()));
   }
-  COPPICE_CHECK(curl.global_init(CURL_GLOBAL_DEFAULT) == CURLE_OK, "libcurl cannot start");
+  if (const CURLcode result = curl.global_init(CURL_GLOBAL_DEFAULT); result != CURLE_OK) {
+    return MakeStatus(StatusCode::kFailedPrecondition,
+                      fmt::format("libcurl cannot start: {}; check openssl.cnf or OPENSSL_CONF",
+                                  curl.easy_strerror(result)));
+  }
   return curl;
 }
 
@@ -133,11 +137,6 @@ class HttpClient::Connection {
     if (!request.body.empty()) {
       Set(CURLOPT_POSTFIELDSIZE_LARGE, static_cast<curl_off_t>(request.body.size()));
       Set(CURLOPT_POSTFIELDS, request.body.data());
-    }
-    if (request.keys != nullptr) {
-      Set(CURLOPT_AWS_SIGV4, fmt::format("aws:amz:{}:s3", request.region).c_str());
-      Set(CURLOPT_USERNAME, request.keys->key_id.c_str());
-      Set(CURLOPT_PASSWORD, request.keys->secret.c_str());
     }
     if (!client_.trust_.bundle.empty()) Set(CURLOPT_CAINFO, client_.trust_.bundle.c_str());
     if (client_.trust_.exclusive) Set(CURLOPT_CAPATH, static_cast<const char*>(nullptr));

@@ -17,8 +17,6 @@ struct HttpRequest {
   std::string url{};
   std::vector<std::string> headers{};
   std::string_view body{};
-  const S3Credentials* keys = nullptr;  // if set, they sign the request for S3 in `region`
-  std::string_view region{};
   bool wants_object = false;  // the reply may have kObjectBytesMax, and more is DataLoss
 };
 

@@ -1,17 +1,16 @@
 #include "common/archive/targets/s3.h"
 
 #include <fmt/format.h>
-#include <openssl/evp.h>
 
 #include <algorithm>
-#include <array>
 #include <chrono>
+#include <map>
 #include <set>
 #include <thread>
 #include <utility>
 
-#include "absl/strings/escaping.h"
-#include "common/backup/sha256.h"
+#include "absl/time/clock.h"
+#include "common/archive/targets/signature.h"
 #include "common/base/backoff.h"
 
 namespace coppice::archive {
@@ -24,24 +23,13 @@ const char* MethodOf(S3Call call) {
   return call == S3Call::kDelete ? "DELETE" : "GET";
 }
 
-std::vector<std::string> S3Headers(std::string_view body, const S3Credentials& keys) {
-  // libcurl 7.88 signs the body's hash if it is given, but does not add the header that S3 needs.
-  backup::Sha256 hash;
-  hash.Add(body);
-  std::vector<std::string> lines = {"x-amz-content-sha256: " +
-                                    absl::BytesToHexString(hash.Finish())};
-  if (!keys.session_token.empty()) lines.push_back("x-amz-security-token: " + keys.session_token);
-  if (body.empty()) return lines;
-  lines.emplace_back("Content-Type: application/octet-stream");
+std::map<std::string, std::string> BodyHeaders(std::string_view body) {
+  if (body.empty()) return {};
+  std::map<std::string, std::string> headers = {{"content-type", "application/octet-stream"}};
   // Object Lock requires a checksum, and this is the one that every service knows. OpenSSL has no
   // MD5 in FIPS mode, where other buckets still work.
-  std::array<unsigned char, EVP_MAX_MD_SIZE> md5{};
-  unsigned int size = 0;
-  if (EVP_Digest(body.data(), body.size(), md5.data(), &size, EVP_md5(), nullptr) == 1) {
-    lines.push_back("Content-MD5: " +
-                    absl::Base64Escape(std::string(md5.begin(), md5.begin() + size)));
-  }
-  return lines;
+  if (std::string md5 = ContentMd5(body); !md5.empty()) headers["content-md5"] = std::move(md5);
+  return headers;
 }
 
 }  // namespace
@@ -64,12 +52,13 @@ S3Target::Answer S3Target::Attempt(S3Call call, const std::string& url, std::str
   const StatusOr<S3Credentials> keys =
       web_identity_ ? web_identity_->Current() : location_.CurrentCredentials();
   if (!keys.ok()) return {{keys.status()}};
+  StatusOr<std::vector<std::string>> headers = SignRequest(
+      {MethodOf(call), url, BodyHeaders(body), body}, *keys, location_.region, absl::Now());
+  if (!headers.ok()) return {{headers.status()}};
   StatusOr<HttpReply> reply = http_.Send({.method = MethodOf(call),
                                           .url = url,
-                                          .headers = S3Headers(body, *keys),
+                                          .headers = *std::move(headers),
                                           .body = body,
-                                          .keys = &*keys,
-                                          .region = location_.region,
                                           .wants_object = call == S3Call::kGet});
   if (!reply.ok()) return {{reply.status()}};
   S3Verdict verdict = ClassifyReply(call, *reply);
@@ -138,11 +127,10 @@ StatusOr<std::string> S3Target::Get(const Name& name) {
 
 StatusOr<S3Page> S3Target::ReadPage(const std::string& bucket_url, const Query& query,
                                     const std::string& token) {
-  // The parameters are in alphabetical order, because libcurl 7.88 signs them as they are.
-  std::string url = bucket_url + "/?";
-  if (!token.empty()) url += "continuation-token=" + UriEncode(token, false) + "&";
-  if (query.by_folder) url += "delimiter=%2F&";
-  url += "list-type=2&max-keys=1000&prefix=" + UriEncode(query.prefix, false);
+  std::string url =
+      bucket_url + "/?list-type=2&max-keys=1000&prefix=" + UriEncode(query.prefix, false);
+  if (query.by_folder) url += "&delimiter=%2F";
+  if (!token.empty()) url += "&continuation-token=" + UriEncode(token, false);
   if (token.empty() && !query.after.empty()) url += "&start-after=" + UriEncode(query.after, false);
   const Answer answer = Request(S3Call::kList, url);
   COPPICE_RETURN_IF_ERROR(answer.verdict.status);

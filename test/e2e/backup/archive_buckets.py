@@ -94,11 +94,9 @@ def a_given_bundle_replaces_the_systems_cas():
             assert done.returncode == status and ("certificate" in done.stderr) == bool(status), done
 
 
-def only_an_archive_in_s3_needs_libcurl():
-    with tempfile.TemporaryDirectory() as folder, in_mock("archive") as (mock, archive):
+def check_only_s3_is_refused(folder, broken, remedy):
+    with in_mock("archive") as (mock, archive):
         unpack_fixture(mock)
-        Path(folder, "libcurl.so.4").touch()
-        broken, remedy = f"LD_LIBRARY_PATH={folder}", "install the package libcurl4"
         Archive(archive.url, *archive.flags, variables=broken).fails("status", remedy)
         Archive(f"file://{archive.folder}", variables=broken).ok("status")
         urls = [f"--{flag}=http://{harness.HOST}:{harness.free_port()}"
@@ -107,6 +105,29 @@ def only_an_archive_in_s3_needs_libcurl():
                                   f"--data-dir={folder}/data", *urls, *archive.learner_flags()],
                                  capture_output=True, text=True, timeout=harness.WAIT_S, check=False)
         assert learner.returncode == 1 and remedy in learner.stderr, learner
+
+
+def only_an_archive_in_s3_needs_libcurl():
+    with tempfile.TemporaryDirectory() as folder:
+        Path(folder, "libcurl.so.4").touch()
+        check_only_s3_is_refused(folder, f"LD_LIBRARY_PATH={folder}", "install the package libcurl4")
+
+
+def an_openssl_without_a_provider_is_named():
+    with tempfile.TemporaryDirectory() as folder:
+        Path(folder, "openssl.cnf").write_text("openssl_conf=a\n[a]\nalg_section=b\n[b]\ndefault_properties=fips=yes\n",
+                                               encoding="utf-8")
+        check_only_s3_is_refused(folder, f"OPENSSL_CONF={folder}/openssl.cnf", "OPENSSL_CONF")
+
+
+def odd_keys_prefixes_and_page_tokens_are_signed():
+    with in_mock("env=prod") as (mock, archive):
+        unpack_fixture(mock)
+        (mock.folder / "archive").rename(archive.folder)
+        mock.keys, mock.page_keys = [s3.Keys("backup@prod:1%40", f"{s3.SECRET_MARK}:%2B", "a+b/c==")], 2
+        archiving.write_credentials(archive.credentials, mock.keys[0])
+        archive.ok("status")
+        assert any("continuation-token=a%2Bb" in line for line in mock.requests), mock.requests
 
 
 def a_web_identity_is_renewed():
@@ -156,4 +177,5 @@ if __name__ == "__main__":
     archiving.main([uploads_are_checksummed_and_only_stored_ones_count, only_a_missing_object_is_called_missing,
                     learners_may_be_listed_in_the_order_of_a_tree, a_host_may_begin_with_the_bucket,
                     a_given_bundle_replaces_the_systems_cas, only_an_archive_in_s3_needs_libcurl,
+                    an_openssl_without_a_provider_is_named, odd_keys_prefixes_and_page_tokens_are_signed,
                     a_web_identity_is_renewed], [])

@@ -63,6 +63,25 @@ def a_killed_learner_goes_on():
         expect(len(archive.histories()), 1)
 
 
+def a_kill_after_a_flush_leaves_no_gap():
+    """A change to the users flushes the store, and with this interval nothing is spooled."""
+    with in_directory() as archive, running(archive) as cluster:
+        write_segments(cluster, archive, 1)
+        cluster.stop_cleanly()
+        cluster.start_learner(archive.learner_flags("--archive-interval=1h"))
+        client = cluster.client("v1")
+        revision = client.put(b"unspooled")
+        client.call("RoleAdd", name="flushed")
+        eventually(lambda: cluster.client("l1").call("RoleList").get("roles"))
+        cluster.kill("l1")
+        client.put(b"missed")
+        cluster.start_learner(archive.learner_flags())
+        archive.check_matches(cluster)
+        expect([line for line in cluster.log_lines() if GAP_LINE in line], [])
+        assert "again for the archive" in cluster.log_text("l1")
+        expect(archive.exported(f"--rev={revision}")["keys"], contents(client, revision)["keys"])
+
+
 def clean_restarts_under_load_leave_no_gap():
     with in_directory() as archive, running(archive, "--threads=4") as cluster:
         client = cluster.client("v1")
@@ -233,7 +252,7 @@ def retention_deletes_only_its_own_old_objects():
 
 
 if __name__ == "__main__":
-    archiving.main([a_killed_learner_goes_on, clean_restarts_under_load_leave_no_gap,
+    archiving.main([a_killed_learner_goes_on, a_kill_after_a_flush_leaves_no_gap, clean_restarts_under_load_leave_no_gap,
                     an_outage_that_fills_the_spool_leaves_a_gap, a_stalled_target_does_not_block_a_stop,
                     a_hung_directory_is_no_hang_and_does_not_block_a_stop, a_damaged_object_is_named,
                     the_last_time_gives_the_revision_shown_beside_it, an_export_uses_the_other_learners_copy,

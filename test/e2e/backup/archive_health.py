@@ -93,6 +93,24 @@ def an_emptied_bucket_gets_a_new_base():
     check_loss_is_repaired("", restart=False)
 
 
+def a_segment_that_vanishes_after_its_check_is_noticed():
+    with in_mock() as (mock, archive), running(archive) as cluster:
+        revisions = []
+        for _ in range(4):
+            revisions.append(cluster.client("v1").put(b"a"))
+            archive.await_revision(revisions[-1])
+        cluster.stop_cleanly()
+        audit = mock.inject("stall", "GET .*prefix=prod%2Fpart")  # after the start has checked the log
+        cluster.start("l1")
+        eventually(lambda: audit.hits)
+        lost = archive.segment_with(revisions[0])
+        (archive.folder / lost).unlink()
+        mock.heal()
+        cluster.await_base()
+        assert f"the target lost the object {lost}" in cluster.log_text("l1")
+        expect(archive.exported(), contents(cluster.client("v1")))
+
+
 def a_bucket_that_cannot_be_listed_is_not_healthy():
     with in_mock() as (mock, archive), running() as cluster:
         mock.inject("InternalError", "GET")
@@ -178,7 +196,7 @@ def retention_ignores_a_stamp_from_before_the_attachment():
 if __name__ == "__main__":
     archiving.main([a_corrupt_store_gives_no_base_and_is_replaced, a_base_that_was_lost_during_a_restart_is_replaced,
                     a_clean_stop_uploads_the_last_writes, slow_uploads_make_larger_segments,
-                    a_replaced_data_directory_is_a_gap],
+                    a_replaced_data_directory_is_a_gap, a_segment_that_vanishes_after_its_check_is_noticed],
                    [a_store_that_is_corrupt_at_the_start_is_replaced, an_emptied_bucket_gets_a_new_base,
                     a_bucket_that_cannot_be_listed_is_not_healthy, retention_repeats_failed_deletes,
                     retention_spares_another_running_cluster, retention_ignores_a_stamp_from_before_the_attachment])

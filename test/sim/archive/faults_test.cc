@@ -122,6 +122,7 @@ class ArchiveRun {
     const std::uint64_t choice = rng_.Below(12);
     if (choice < 3) return Lose(machine.name(), choice);
     if (choice < 4) return Corrupt(learner);
+    if (choice < 5) return LoseSegment(machine.name());
     if (choice < 7) return machine.clock().SetWallError(rng_.Between(-1, 1) * kWrongBy);
     if (choice < 8) {
       cluster_.machine("v1").clock().SetWallError(3600 * kSecond);
@@ -141,6 +142,11 @@ class ArchiveRun {
       if (what != 2 && what != static_cast<std::uint64_t>(kind)) continue;
       for (const Name& name : Names(kind, learner)) COPPICE_CHECK(store_.Delete(name).ok());
     }
+  }
+
+  void LoseSegment(const std::string& learner) {
+    const std::vector<Name> names = Names(Kind::kSegment, learner);
+    if (!names.empty()) COPPICE_CHECK(store_.Delete(names[rng_.Below(names.size())]).ok());
   }
 
   void Corrupt(Archiving& learner) {
@@ -177,8 +183,14 @@ class ArchiveRun {
 
   Revision ExportLast(const std::string& learner) {
     const std::vector<archive::History> histories = archive::ReadHistories(store_, learner).value();
+    // If the other learner's log is ahead and has lost its base, an export must name its end.
+    const bool named = std::ranges::any_of(
+        archive::FindLogsWithoutBase(store_).value(),
+        [&learner](const auto& log) { return !log.end.chain.starts_with(learner + "/"); });
     Revision last = 0;
-    for (const archive::History& history : histories) last = std::max(last, Export(history, {}));
+    for (const archive::History& history : histories) {
+      last = std::max(last, Export(history, {.revision = named ? EndOf(history).revision : 0}));
+    }
     return last;
   }
 

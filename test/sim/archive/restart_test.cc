@@ -1,0 +1,63 @@
+// A learner is killed after its store has flushed entries that it has not spooled.
+#include <gtest/gtest.h>
+
+#include <memory>
+#include <vector>
+
+#include "common/archive/catalog.h"
+#include "common/archive/targets/directory.h"
+#include "common/io/testing/memory_disk.h"
+#include "test/sim/quiet_cluster.h"
+
+namespace coppice::sim {
+namespace {
+
+class ArchiveRestart : public testing::Test {
+ protected:
+  void SetUp() override {
+    ASSERT_TRUE(disk_.CreateDirectories("archive").ok());
+    learner_.archive_options.open_target = [this] { return target_; };
+    learner_.archive_options.interval = 3600 * kSecond;
+    learner_.archive_options.stop_wait = 0;
+    cluster_.Start();
+    cluster_.Write("v1", 100 * kMillisecond, 40 * kSecond);
+    Kill("l1");
+  }
+  void Kill(const char* name) { cluster_.machine(name).Kill(/*power_loss=*/false, rng_); }
+  std::vector<archive::Chain> Chains() {
+    return archive::ReadHistories(*target_).value().at(0).chains;
+  }
+
+  Rng rng_{1};
+  io::MemoryDisk disk_;
+  const std::shared_ptr<archive::Target> target_ =
+      std::make_shared<archive::DirectoryTarget>(disk_, "archive");
+  QuietCluster cluster_{{.voters = 3, .learner_parents = {-1}, .stops = true}};
+  Machine& learner_ = cluster_.machine("l1");
+};
+
+TEST_F(ArchiveRestart, TheChainSurvivesLateVotersAndAnotherKill) {
+  for (const char* const name : {"v1", "v2", "v3"}) Kill(name);
+  learner_.Start();
+  cluster_.Run(3 * kSecond);
+  Kill("l1");
+  learner_.Start();
+  cluster_.Run(3 * kSecond);
+  for (const char* const name : {"v2", "v3"}) cluster_.machine(name).Start();
+  cluster_.Run(30 * kSecond);
+  ASSERT_EQ(Chains().size(), 1U);
+  const archive::Route route = FindRoute(*target_, Chains()[0].bases[0], {}).value();
+  EXPECT_TRUE(route.hole.ok());
+  EXPECT_GT(route.end().revision, 1);
+}
+
+TEST_F(ArchiveRestart, WithoutVotersTheStoreIsSavedInANewChain) {
+  for (const char* const name : {"v1", "v2", "v3"}) Kill(name);
+  learner_.Start();
+  cluster_.Run(30 * kSecond);
+  ASSERT_EQ(Chains().size(), 2U);
+  EXPECT_EQ(Chains()[1].bases[0].last, learner_.tier_of_store()->core().applied());
+}
+
+}  // namespace
+}  // namespace coppice::sim
