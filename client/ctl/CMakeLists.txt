@@ -17,7 +17,7 @@ coppice_library(ctl
     history/reader.cc history/recovery.cc history/replay.cc history/span_flags.cc history/spool.cc
     history/space_budget.cc history/space_guard.cc history/space_probe.cc
     history/undo_command.cc history/writer.cc
-    history/times.cc history/watch_batches.cc backup_output.cc backup_source.cc
+    history/times.cc history/watch_batches.cc backup_file.cc backup_output.cc backup_source.cc
     archive/archived_history.cc archive/open_archive.cc archive/scratch_directory.cc
     offline/overlay_engine.cc offline/replay_log.cc offline/stopped_node.cc input_text.cc
     # These use nlohmann::json, which is compiled once if they share a unity source.

@@ -86,6 +86,7 @@ class PartFile {
       return LastWriteError();
     }
   }
+  const std::string& path() const { return path_; }
   Status Add(std::string_view piece) { return WriteToStream(stream_, piece); }
   Status Publish(const std::string& name) {
     if (fdatasync(fileno(stream_)) != 0) return LastWriteError("cannot sync it: ");
@@ -104,7 +105,8 @@ class PartFile {
 }  // namespace
 
 Status SaveBackup(const std::string& path, bool to_stdout,
-                  const std::function<Status(const BackupSink&)>& source) {
+                  const std::function<Status(const BackupSink&)>& source,
+                  const std::function<Status(const std::string&)>& check) {
   if (to_stdout) return source(std::bind_front(WriteToStream, stdout));
   if (std::error_code ignored;
       std::filesystem::is_directory(std::filesystem::symlink_status(path, ignored))) {
@@ -115,6 +117,7 @@ Status SaveBackup(const std::string& path, bool to_stdout,
   PartFile part;
   COPPICE_RETURN_IF_ERROR(part.Create(directory));
   COPPICE_RETURN_IF_ERROR(source([&](std::string_view piece) { return part.Add(piece); }));
+  if (check) COPPICE_RETURN_IF_ERROR(check(part.path()));
   COPPICE_RETURN_IF_ERROR(part.Publish(path));
   return io::PosixDisk().SyncDirectory(directory);
 }

@@ -1,16 +1,14 @@
 #include <fmt/format.h>
 
 #include <algorithm>
-#include <boost/interprocess/file_mapping.hpp>
-#include <boost/interprocess/mapped_region.hpp>
 #include <chrono>
 #include <cstdio>
 #include <filesystem>
 #include <functional>
 #include <memory>
-#include <optional>
 #include <system_error>
 
+#include "client/ctl/backup_file.h"
 #include "client/ctl/backup_output.h"
 #include "client/ctl/backup_source.h"
 #include "client/ctl/command.h"
@@ -31,7 +29,6 @@
 namespace coppice::ctl {
 namespace {
 
-namespace ipc = boost::interprocess;
 using backup::EtcdReader;
 
 Outcome FileOf(const std::vector<std::string>& arguments, std::string_view command,
@@ -47,55 +44,6 @@ Outcome FileOf(const std::vector<std::string>& arguments, std::string_view comma
 Outcome Named(const std::string& path, const Status& status) {
   return Error(fmt::format("{}: {}", path, MessageOf(status)));
 }
-
-// Returns the format that the file's magic number names, or "". A backup starts with zeros.
-std::string_view CompressionOf(std::string_view file) {
-  if (file.starts_with("\x1f\x8b")) return "gzip";
-  if (file.starts_with("\x28\xb5\x2f\xfd")) return "zstd";
-  if (file.starts_with("\xfd\x37\x7a\x58\x5a")) return "xz";
-  if (file.starts_with("\x04\x22\x4d\x18")) return "lz4";
-  if (file.starts_with("BZh")) return "bzip2";
-  if (file.starts_with("PK\x03\x04")) return "zip";
-  return {};
-}
-
-// A backup that is mapped into memory.
-class Backup {
- public:
-  static StatusOr<std::unique_ptr<Backup>> Open(const std::string& path, EtcdReader::Hash hash) {
-    if (std::error_code ignored; std::filesystem::file_size(path, ignored) == 0) {
-      return MakeStatus(StatusCode::kDataLoss, "cannot read it as a backup: the file is empty");
-    }
-    if (std::error_code ignored; std::filesystem::is_directory(path, ignored)) {
-      return MakeStatus(StatusCode::kNotFound,
-                        "cannot read it as a backup: it is a directory. `snapshot save --data-dir` "
-                        "makes a backup from a data directory or a kept store");
-    }
-    std::unique_ptr<Backup> opened(new Backup());
-    try {
-      opened->region_ =
-          ipc::mapped_region(ipc::file_mapping(path.c_str(), ipc::read_only), ipc::read_only);
-    } catch (const ipc::interprocess_exception& error) {
-      return MakeStatus(StatusCode::kNotFound,
-                        fmt::format("cannot read it as a backup: {}", error.what()));
-    }
-    const std::string_view bytes(static_cast<const char*>(opened->region_.get_address()),
-                                 opened->region_.get_size());
-    if (const std::string_view format = CompressionOf(bytes); !format.empty()) {
-      return MakeStatus(StatusCode::kFailedPrecondition,
-                        fmt::format("it is compressed with {}; decompress it first", format));
-    }
-    COPPICE_ASSIGN_OR_RETURN(EtcdReader reader, EtcdReader::Open(bytes, hash));
-    opened->reader_.emplace(std::move(reader));
-    return opened;
-  }
-  const EtcdReader& reader() const { return *reader_; }
-
- private:
-  Backup() = default;
-  ipc::mapped_region region_;
-  std::optional<EtcdReader> reader_;
-};
 
 // Whether a new file at `path` would be in `directory` or below it.
 bool IsInside(const std::string& path, const std::string& directory) {
@@ -117,6 +65,8 @@ class SaveCommand final : public Command {
   }
   void AddFlags(FlagSet& flags) override {
     flags.Bool("stdout", &to_stdout_, "write the backup to standard output instead of a file");
+    flags.Bool("allow-unconfirmed", &allow_unconfirmed_,
+               "if no endpoint confirms that it is up to date, save the newest state found");
     flags.Text("data-dir", &data_dir_, "read a stopped node's directory or a kept store, offline");
     flags.RequireSingleValue();
     flags.Bool("without-log", &without_log_,
@@ -132,8 +82,14 @@ class SaveCommand final : public Command {
     BackupSource source;
     if (Outcome failed = ChooseBackupSource(context, source)) return failed;
     std::string version;
-    const Status saved = SaveBackup(path, to_stdout_, [&](const BackupSink& add) {
+    const auto fetch = [&](const BackupSink& add) {
+      COPPICE_RETURN_IF_ERROR(CheckConfirmed(source));
       return Fetch(source, context.options, add, version);
+    };
+    const Status saved = SaveBackup(path, to_stdout_, fetch, [&](const std::string& download) {
+      CompareWithDownload(download, source);
+      COPPICE_RETURN_IF_ERROR(CheckConfirmed(source));
+      return source.current.ok() ? OkStatus() : CheckReplaceable(path, download);
     });
     if (!saved.ok()) return Failure{kExitInterrupted, Named(path, saved)->message};
     if (!source.current.ok()) {
@@ -153,6 +109,10 @@ class SaveCommand final : public Command {
   static Outcome CheckStdout(const std::vector<std::string>& arguments) {
     if (!arguments.empty()) return BadArgs("snapshot save takes a filename or --stdout, not both");
     return RequireRedirectedStdout();
+  }
+
+  Status CheckConfirmed(const BackupSource& source) const {
+    return allow_unconfirmed_ ? OkStatus() : RequireCurrent(source);
   }
 
   Outcome RunOffline(const std::string& path) const {
@@ -214,6 +174,7 @@ class SaveCommand final : public Command {
   }
 
   bool to_stdout_ = false;
+  bool allow_unconfirmed_ = false;
   std::string data_dir_;
   bool without_log_ = false;
 };
@@ -232,7 +193,7 @@ class SnapshotStatusCommand final : public Command {
     std::string path;
     if (Outcome failed = FileOf(arguments, "status", path)) return failed;
     if (!newer_.empty()) return RequireContinued(path);
-    const auto file = Backup::Open(path, EtcdReader::Hash::kIfThere);
+    const auto file = BackupFile::Open(path, EtcdReader::Hash::kIfThere);
     if (!file.ok()) return Named(path, file.status());
     const auto summary = (*file)->reader().Summarize();
     if (!summary.ok()) return Named(path, summary.status());
@@ -241,20 +202,15 @@ class SnapshotStatusCommand final : public Command {
   }
 
  private:
-  static StatusOr<backup::BackupPoint> PointOf(const std::string& path) {
-    COPPICE_ASSIGN_OR_RETURN(const auto file, Backup::Open(path, EtcdReader::Hash::kNeeded));
-    return backup::ReadBackupPoint(file->reader());
-  }
-
   // The backup job relies on the exit status for a corrupt file, and on "does not continue" and
   // "names no history".
   Outcome RequireContinued(const std::string& path) const {
-    const auto older = PointOf(path);
+    const auto older = BackupPointOf(path, EtcdReader::Hash::kNeeded);
     if (older.status().code() == StatusCode::kDataLoss) {
       return Failure{kExitInvalidInput, Named(path, older.status())->message};
     }
     if (!older.ok()) return Named(path, older.status());
-    const auto newer = PointOf(newer_);
+    const auto newer = BackupPointOf(newer_, EtcdReader::Hash::kNeeded);
     if (!newer.ok()) return Named(newer_, newer.status());
     const backup::Succession succession = backup::JudgeSuccession(*older, *newer);
     if (succession == backup::Succession::kContinues) return {};
@@ -310,7 +266,7 @@ class RestoreCommand final : public Command {
     ProgressBar bar("Restoring", ProgressUnit::kRevisions);
     bar.Note("verifying the checksum");
     const auto file =
-        Backup::Open(path, skip_hash_ ? EtcdReader::Hash::kIgnored : EtcdReader::Hash::kNeeded);
+        BackupFile::Open(path, skip_hash_ ? EtcdReader::Hash::kIgnored : EtcdReader::Hash::kNeeded);
     if (!file.ok()) return Named(path, file.status());
     io::PosixDisk disk;
     const process::Storage storage{
@@ -413,7 +369,7 @@ class ExtractCommand final : public Command {
       return BadArgs("--replace needs --prefix; to replace all keys, use `snapshot restore`");
     }
     const auto file =
-        Backup::Open(path, skip_hash_ ? EtcdReader::Hash::kIgnored : EtcdReader::Hash::kNeeded);
+        BackupFile::Open(path, skip_hash_ ? EtcdReader::Hash::kIgnored : EtcdReader::Hash::kNeeded);
     if (!file.ok()) return Named(path, file.status());
     Recovery recovery(context, flags_);
     if (Outcome failed = recovery.reader().Refresh()) return failed;

@@ -133,7 +133,7 @@ def slow_source(content):
 
     def start(name):
         process = stack.enter_context(coppicectl.start(f"127.0.0.1:{port}", "snapshot", "save", name,
-                                                       stdout=subprocess.DEVNULL))
+                                                       "--allow-unconfirmed", stdout=subprocess.DEVNULL))
         stack.callback(process.kill)
         return process, stalled.get(timeout=harness.WAIT_S)
 
@@ -195,6 +195,53 @@ def a_cut_off_node_gives_no_fresh_backup():
         assert job(1, "l1")[1:] == (3, False) and backups() == before
 
 
+def an_unconfirmed_backup_needs_a_flag_and_replaces_no_newer_one():
+    def attempt(line):
+        return coppicectl.run(cluster.node("l1").client, "snapshot", "save", *line.split())
+
+    with tempfile.TemporaryDirectory() as folder, contextlib.chdir(folder), relayed(1, 1) as (cluster, network):
+        save(cluster, "older.db")
+        put(cluster, "a")
+        coppicectl(cluster.node("l1").client, "get", "a")
+        network.block("v1", "l1")
+        network.block("l1", "v1")
+        put(cluster, "a")
+        save(cluster, "newer.db")
+        newer = Path("newer.db").read_bytes()
+        lines = ["newer.db", "--stdout", "newer.db --allow-unconfirmed", "older.db --allow-unconfirmed"]
+        with concurrent.futures.ThreadPoolExecutor(len(lines)) as pool:
+            plain, piped, refused, saved = pool.map(attempt, lines)
+        for done in (plain, piped):
+            assert done.returncode == 5 and "add --allow-unconfirmed" in done.stderr and not done.stdout, done
+        assert refused.returncode == 5 and "under another name" in refused.stderr, refused
+        assert Path("newer.db").read_bytes() == newer and not list(Path().glob("*.part"))
+        assert saved.returncode == 0 and "may lack recent writes" in saved.stderr, saved
+        assert coppicectl.json(None, "snapshot", "status", "older.db")["revision"] == 2
+
+
+def a_download_that_is_older_than_the_confirmation_is_refused(cluster):
+    """A balancer passes the read to one member of etcd, and the download to another."""
+    save(cluster, "stale.db")
+    content = Path("stale.db").read_bytes()
+    pieces = [b"\x1a%c%s" % (len(piece), piece) for at in range(0, len(content), 64) for piece in [content[at:at + 64]]]
+    server = grpc.server(concurrent.futures.ThreadPoolExecutor(1), [
+        grpc.method_handlers_generic_handler("etcdserverpb.KV", {  # RangeResponse.header.revision is 9.
+            "Range": grpc.unary_unary_rpc_method_handler(lambda *_: b"\x0a\x02\x18\x09")}),
+        grpc.method_handlers_generic_handler("etcdserverpb.Maintenance", {
+            "Snapshot": grpc.unary_stream_rpc_method_handler(lambda *_: iter(pieces))})])
+    words = f"127.0.0.1:{server.add_insecure_port('127.0.0.1:0')}", "snapshot", "save", "new.db"
+    Path("new.db").touch()  # as mktemp leaves it
+    server.start()
+    try:
+        assert "sent revision 1, but the cluster has reached 9" in coppicectl.fails(*words)
+        assert not Path("new.db").read_bytes()
+        done = coppicectl.run(*words, "--allow-unconfirmed")
+        assert done.returncode == 0 and "may lack recent writes" in done.stderr, done
+        assert Path("new.db").read_bytes() == content
+    finally:
+        server.stop(0).wait()
+
+
 def a_lagging_learner_behind_a_proxy_catches_up_first():
     with tempfile.TemporaryDirectory() as folder, relayed(1, 1) as (cluster, network):
         network.delay("v1", "l1", 0.5)
@@ -213,9 +260,11 @@ def main():
     results = harness.Results()
     results.each([rotation_goes_on_across_restarts_and_compactions, a_voter_that_starts_empty_leaves_the_old_backups,
                   a_higher_revision_does_not_hide_another_history, a_corrupt_newer_backup_does_not_condemn_the_older,
-                  overlapping_writers_leave_a_whole_backup, files_of_killed_writers_do_not_pile_up],
+                  overlapping_writers_leave_a_whole_backup, files_of_killed_writers_do_not_pile_up,
+                  a_download_that_is_older_than_the_confirmation_is_refused],
                  through=in_a_new_folder)
-    results.each([a_cut_off_node_gives_no_fresh_backup, a_lagging_learner_behind_a_proxy_catches_up_first])
+    results.each([a_cut_off_node_gives_no_fresh_backup, an_unconfirmed_backup_needs_a_flag_and_replaces_no_newer_one,
+                  a_lagging_learner_behind_a_proxy_catches_up_first])
     return results.close()
 
 

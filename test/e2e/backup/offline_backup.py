@@ -24,6 +24,8 @@ from support.releases import FIXTURES, NO_READ_LEASES, ctl, history, read_lease_
 
 offline = Tool(harness.COPPICECTL, wait_s=None)
 COMMAND = "coppicectl snapshot save --data-dir"
+UNCONFIRMED = "--allow-unconfirmed"
+SAVERS = ((harness.etcdctl, ()), (harness.coppicectl, (UNCONFIRMED,)))
 IN_DOUBT = "users and roles may be older"
 
 
@@ -224,14 +226,14 @@ def lose_quorum(cluster, token=None):
 def a_crashed_learner_gives_status_and_backup(top):
     with running(voters=3) as cluster:
         flushed, endpoint = lose_quorum(cluster), cluster.node("l1").client
-        for tool in (harness.etcdctl, harness.coppicectl):
+        for tool, flags in SAVERS:
             status = tool.json(endpoint, "endpoint", "status")[0]["Status"]
             expect(status["header"]["revision"], flushed)
             assert "lost its newest writes" in str(status["errors"]), status
-            tool(endpoint, "snapshot", "save", f"{top}/db")
+            tool(endpoint, "snapshot", "save", f"{top}/db", *flags)
             expect(revision_of(top / "db"), flushed)
         both = f"{cluster.node('v3').client},{endpoint}"
-        done = harness.coppicectl.run(both, "snapshot", "save", f"{top}/db", "--command-timeout=2s")
+        done = harness.coppicectl.run(both, "snapshot", "save", f"{top}/db", UNCONFIRMED, "--command-timeout=2s")
         assert done.returncode == 0 and f"may lack recent writes, because {endpoint}" in done.stderr, done
         assert cluster.client("l1").call("ClusterStatus")["nodes"]
         harness.coppicectl.fails(endpoint, "get", "k", "--consistency=s", "--command-timeout=300ms")
@@ -240,9 +242,9 @@ def a_crashed_learner_gives_status_and_backup(top):
             cluster.kill(name)
             next(Path(cluster.folder, name).rglob("rules.floor")).unlink()
             start(cluster, name)
-            for tool in (harness.etcdctl, harness.coppicectl):
+            for tool, flags in SAVERS:
                 assert COMMAND in tool(cluster.node(name).client, "endpoint", "status")
-                assert COMMAND in tool.fails(cluster.node(name).client, "snapshot", "save", f"{top}/no")
+                assert COMMAND in tool.fails(cluster.node(name).client, "snapshot", "save", f"{top}/no", *flags)
         cluster.kill("l1")
         said = save(Path(cluster.folder, "l1"), top / "db")
         assert f"Revision {flushed}," in said and IN_DOUBT in said and "lacks entries" in said, said
@@ -256,7 +258,7 @@ def a_crashed_learner_still_checks_rights(top):
         flushed, endpoint = lose_quorum(cluster, root.token), cluster.node("l1").client
         assert "lost its newest writes" in str(ann.call("Status")["errors"])
         expect(cluster.client("l1").status("Status"), NO_USER)
-        words = endpoint, "snapshot", "save", f"{top}/db"
+        words = endpoint, "snapshot", "save", f"{top}/db", UNCONFIRMED
         assert NO_USER[1] in harness.coppicectl.fails(*words)
         assert DENIED[1] in harness.coppicectl.fails(*words, f"--auth-jwt-token={ann.token}")
         harness.coppicectl(*words, f"--auth-jwt-token={root.token}")

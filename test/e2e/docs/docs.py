@@ -162,6 +162,7 @@ def maintain_and_restore(block, shell):
         shell.run_all(block("maintenance", text))
     shell.run_all(block("backup-and-restore", "snapshot save") + block("backup-and-restore", "--stdout"))
     shell.stop(*voters)
+    assert "Snapshot saved" in shell.run_all(block("backup-and-restore", "--allow-unconfirmed"))
     assert "applied index" in shell.run_all(block("backup-and-restore", "save --data-dir"))
     shell.run_all(block("backup-and-restore", "--continued-by"))
     shell.run_all(for_voters(*block("backup-and-restore", "snapshot restore")))

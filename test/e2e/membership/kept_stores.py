@@ -146,7 +146,7 @@ def a_learner_without_space_waits():
         await_unready(cluster, FLAG)
         assert FLAG in cluster.log_text("l1") and FLAG in ctl(cluster, "l1", "cluster").stderr
         coppicectl(cluster.node("l1").client, "endpoint", "status")
-        coppicectl(cluster.node("l1").client, "snapshot", "save", backup)
+        coppicectl(cluster.node("l1").client, "snapshot", "save", "--allow-unconfirmed", backup)
         with harness.coppice(1, backup=backup) as restored:
             await_keys(restored, "v1", ["a"])
         os.remove(f"{cluster.folder}/l1/filler")
