@@ -153,7 +153,8 @@ class AttachCutoverCommand final : public Command {
   }
   void AddFlags(FlagSet& flags) override {
     flags.Bool("yes", &yes_, "do not ask for confirmation");
-    flags.Bool("force", &force_, "accept fewer than three voters, or an unknown quota of etcd");
+    flags.Bool("force", &force_,
+               "accept direct use of etcd, fewer than three voters, or an unknown quota");
   }
   Outcome Run(Context& context, const std::vector<std::string>& arguments) override {
     if (!arguments.empty()) return BadArgs("attach cutover takes no argument");
@@ -164,10 +165,15 @@ class AttachCutoverCommand final : public Command {
       return {};
     }
     if (Outcome failed = CheckCutoverCanStart(status)) return failed;
-    PrintNow(DirectUseText(status) +
-             "Warning: a fenced etcd still answers reads and keep-alives. A client that uses it\n"
-             "directly would see stale data, and believe that it still holds its locks.\n"
-             "Move every client to Coppice first.\n");
+    PrintNow(DirectUseText(status));
+    if (Outcome failed = force_ ? Outcome() : CheckNoDirectUse(status)) return failed;
+    if (!SurveyIsComplete(status)) {
+      fmt::print(stderr, "Warning: the survey missed members of etcd, which may have clients\n");
+    }
+    PrintNow(
+        "Warning: a fenced etcd still answers reads and keep-alives. A client that uses it\n"
+        "directly would see stale data, and believe that it still holds its locks.\n"
+        "Move every client to Coppice first.\n");
     if (Outcome failed = yes_ ? Outcome() : ConfirmCutover()) return failed;
     coppice::AttachCutoverRequest request;
     request.set_force(force_);

@@ -118,6 +118,24 @@ Outcome CheckCutoverCanStart(const AttachReply& status) {
   }
 }
 
+Outcome CheckNoDirectUse(const AttachReply& status) {
+  for (const coppice::EtcdMemberUse& use : status.direct_use()) {
+    if (use.watchers() <= 0 && use.requests() <= 0) continue;
+    return Error(
+        fmt::format("clients still use etcd directly ({}: {}), and could keep a lock that Coppice "
+                    "gives to another. Move them to Coppice and stop any other attached cluster, "
+                    "or add --force. Nothing has changed",
+                    EscapeControls(use.endpoint()), MemberUseText(use)));
+  }
+  return {};
+}
+
+bool SurveyIsComplete(const AttachReply& status) {
+  const auto& uses = status.direct_use();
+  return !uses.empty() && static_cast<std::uint32_t>(uses.size()) >= status.etcd_members() &&
+         std::all_of(uses.begin(), uses.end(), [](const auto& use) { return use.error().empty(); });
+}
+
 Outcome CheckCutoverCompleted(const AttachReply& status) {
   if (status.mode() == AttachReply::OWN) return {};
   if (status.mode() == AttachReply::DIVERGED) {

@@ -19,6 +19,10 @@ std::string DirectUseText(const coppice::AttachStatusResponse& status);
 bool CutoverPending(const coppice::AttachStatusResponse& status);
 // Fails unless the mode is following.
 Outcome CheckCutoverCanStart(const coppice::AttachStatusResponse& status);
+// Fails if the survey found watchers or requests at etcd. A member without figures passes.
+Outcome CheckNoDirectUse(const coppice::AttachStatusResponse& status);
+// Whether the survey has figures for every member of etcd.
+bool SurveyIsComplete(const coppice::AttachStatusResponse& status);
 // Given the status after a cutover has ended, fails unless it completed.
 Outcome CheckCutoverCompleted(const coppice::AttachStatusResponse& status);
 // The write pause, if it is known, and what the operator has to do next.

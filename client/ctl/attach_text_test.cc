@@ -75,6 +75,23 @@ TEST(Cutover, StartsOnlyInModeFollowing) {
             "the cluster is not attached to etcd: too old");
 }
 
+TEST(Cutover, IsRefusedForDirectUseButNotForAnIncompleteSurvey) {
+  Attached status = InMode(Attached::FOLLOWING);
+  EXPECT_FALSE(CheckNoDirectUse(status) || SurveyIsComplete(status));
+  status.set_etcd_members(2);
+  coppice::EtcdMemberUse& first = *status.add_direct_use();
+  EXPECT_FALSE(CheckNoDirectUse(status) || SurveyIsComplete(status));
+  coppice::EtcdMemberUse& second = *status.add_direct_use();
+  EXPECT_TRUE(!CheckNoDirectUse(status) && SurveyIsComplete(status));
+  first.set_error("refused");
+  EXPECT_FALSE(CheckNoDirectUse(status) || SurveyIsComplete(status));
+  second.set_watchers(1);
+  EXPECT_TRUE(CheckNoDirectUse(status));
+  second.set_watchers(0);
+  second.set_requests(1);
+  EXPECT_TRUE(CheckNoDirectUse(status));
+}
+
 TEST(Cutover, IsPendingWhileItRunsOrEtcdIsFenced) {
   EXPECT_TRUE(CutoverPending(InMode(Attached::FENCING)));
   Attached status = InMode(Attached::FOLLOWING);

@@ -90,14 +90,20 @@ void Calls::Send(Pending& pending) {
   if (outlasts_elections_) pending.call.needs_leader = false;
   if (pending.call.method != api::Method::kAuthenticate) pending.call.token = token_;
   pending.counted = CountsAsRequest(pending.call);
-  if (pending.counted) ++context_.requests_started;
+  if (pending.counted) Count(pending.call, &OwnUse::Count::started);
   context_.out.calls.push_back(pending.call);
+}
+
+void Calls::Count(const Call& call, std::int64_t OwnUse::Count::*event) {
+  OwnUse& use = context_.own_use[endpoint_];
+  ++(use.requests.*event);
+  if (call.method == api::Method::kLeaseKeepAlive) ++(use.keep_alives.*event);
 }
 
 void Calls::Cancel(CallId id) {
   const auto at = pending_.find(id);
   if (at == pending_.end()) return;
-  if (at->second.counted) ++context_.requests_ended;
+  if (at->second.counted) Count(at->second.call, &OwnUse::Count::ended);
   context_.out.cancels.emplace_back(link_, id);
   deadlines_.erase({at->second.deadline, id});
   pending_.erase(at);
@@ -206,7 +212,7 @@ void Calls::Take(Reply reply) {
     const Done done = pending.done;  // it may cancel the call
     return done(reply);
   }
-  if (std::exchange(pending.counted, false)) ++context_.requests_ended;
+  if (std::exchange(pending.counted, false)) Count(pending.call, &OwnUse::Count::ended);
   if (Repeat(pending, reply.status)) return;
   const Done done = std::move(pending.done);
   deadlines_.erase({pending.deadline, reply.id});

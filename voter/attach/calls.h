@@ -29,8 +29,8 @@ class Calls {
   using Done = std::function<void(Reply& reply)>;
   static constexpr Micros kTimeout = 30 * kSecond;  // Connections notices a dead member sooner
 
-  Calls(Context& context, const Options& options, LinkId link = 0)
-      : context_(context), options_(options), link_(link) {}
+  Calls(Context& context, const Options& options, LinkId link = 0, std::size_t endpoint = 0)
+      : context_(context), options_(options), link_(link), endpoint_(endpoint) {}
 
   // `timeout` counts from the start, and from each reply.
   CallId Start(Call call, Micros timeout, Done done);
@@ -76,9 +76,8 @@ class Calls {
   void Take(Reply reply);
   void Expire();
   Time NextDeadline() const { return deadlines_.empty() ? kNever : deadlines_.begin()->first; }
-  // Calls of the KV and Lease services, on all connections.
-  std::uint64_t requests_started() const { return context_.requests_started; }
-  std::uint64_t requests_ended() const { return context_.requests_ended; }
+  // Covers all connections to that endpoint.
+  OwnUse own_use(std::size_t endpoint) const { return context_.own_use[endpoint]; }
 
  private:
   static constexpr int kRepeatsMax = 3;
@@ -98,11 +97,13 @@ class Calls {
   CallId Add(Pending pending);
   void Arm(CallId id, Pending& pending);
   void Send(Pending& pending);
+  void Count(const Call& call, std::int64_t OwnUse::Count::*event);
   bool Repeat(Pending& pending, const Status& status);
 
   Context& context_;
   const Options& options_;
   const LinkId link_;
+  const std::size_t endpoint_;
   std::map<CallId, Pending> pending_;
   std::set<std::pair<Time, CallId>> deadlines_;
   std::string token_;

@@ -26,7 +26,7 @@ struct Probe {
 // Connection is a Link to one etcd member, and what its probes have found.
 struct Connection {
   Connection(Context& context, const Options& options, std::size_t at)
-      : endpoint(at), link(++context.last_id), calls(context, options, link) {}
+      : endpoint(at), link(++context.last_id), calls(context, options, link, at) {}
 
   const std::size_t endpoint;
   const LinkId link;

@@ -3,6 +3,7 @@
 #include <cstddef>
 #include <cstdint>
 #include <functional>
+#include <map>
 #include <optional>
 #include <string>
 #include <utility>
@@ -77,6 +78,16 @@ struct EtcdSpace {
   std::int64_t quota_bytes = 0;
 };
 
+// OwnUse counts this node's calls to one etcd member, which a survey must not take for a client's.
+struct OwnUse {
+  struct Count {
+    std::int64_t started = 0;
+    std::int64_t ended = 0;
+  };
+  Count requests;  // of the KV and Lease services
+  Count keep_alives;
+};
+
 // Context is what all pure parts see during a step. It outlives the terms.
 struct Context {
   Time now = 0;
@@ -90,12 +101,11 @@ struct Context {
   int sessions_behind = 0;  // that have found etcd's users or roles changed since the last import
   Time rules_trusted_until = 0;  // by a session that has not had its first poll answered
   CallId last_id = 0;
-  std::uint64_t requests_started = 0;  // calls of the KV and Lease services
-  std::uint64_t requests_ended = 0;
-  bool gap_too_large = false;  // for the last watch that tried to close it
-  std::uint64_t barriers = 0;  // sent so far
-  std::uint64_t loads = 0;     // begun so far
-  std::uint64_t writes = 0;    // passed to etcd so far
+  std::map<std::size_t, OwnUse> own_use;  // by endpoint
+  bool gap_too_large = false;             // for the last watch that tried to close it
+  std::uint64_t barriers = 0;             // sent so far
+  std::uint64_t loads = 0;                // begun so far
+  std::uint64_t writes = 0;               // passed to etcd so far
 };
 
 }  // namespace coppice::attach

@@ -20,7 +20,7 @@ struct Session {
           std::uint64_t own_cluster, Connection& on)
       : connection(on),
         endpoint(on.endpoint),
-        calls(context, options, on.link),
+        calls(context, options, on.link, on.endpoint),
         barrier(context, calls),
         check(context, calls, barrier, on, own_cluster),
         inspector(context, calls, barrier, store, check),

@@ -23,11 +23,27 @@ std::int64_t ResponsesIn(std::string_view metrics) {
   return static_cast<std::int64_t>(total);
 }
 
+// A lock's holder renews too rarely for a survey to see it, but most clients keep the stream open.
+std::int64_t KeepAliveStreamsIn(std::string_view metrics) {
+  constexpr std::string_view kMethod = R"("LeaseKeepAlive")";
+  return static_cast<std::int64_t>(
+      SumOfMetric(metrics, "grpc_server_started_total", kMethod).value_or(0) -
+      SumOfMetric(metrics, "grpc_server_handled_total", kMethod).value_or(0));
+}
+
 // MemberSurvey scrapes one member twice.
 struct MemberSurvey : std::enable_shared_from_this<MemberSurvey> {
   MemberSurvey(Session& of, std::size_t at) : session(of), endpoint(at) {}
 
+  struct Sample {
+    std::int64_t responses = 0;
+    std::int64_t own_requests_ended = 0;
+    std::int64_t watchers = 0;     // of other clients
+    std::int64_t keep_alives = 0;  // open streams of other clients
+  };
+
   void Scrape() {
+    before_scrape = session.calls.own_use(endpoint);
     session.calls.Start({.kind = Call::Kind::kScrape, .endpoint = endpoint}, kScrapeTimeout,
                         [self = shared_from_this()](const Reply& reply) { self->Take(reply); });
   }
@@ -40,24 +56,34 @@ struct MemberSurvey : std::enable_shared_from_this<MemberSurvey> {
                                                                    : MessageOf(reply.status)));
       return done(use);
     }
-    if (!responses) {
-      responses = ResponsesIn(reply.message);
+    const Sample now = SampleOf(reply.message, static_cast<std::int64_t>(*watchers));
+    if (!first) {
+      first = now;
       return session.calls.After(kSurveyTime, [self = shared_from_this()] { self->Scrape(); });
     }
-    const bool used = endpoint == session.endpoint;
-    const auto own = static_cast<std::int64_t>(session.calls.requests_started() - own_before);
-    const std::int64_t requests = ResponsesIn(reply.message) - *responses - (used ? own : 0);
-    use.set_requests(std::max<std::int64_t>(requests, 0));
-    const int own_watchers = used && session.copier ? session.copier->watchers() : 0;
-    use.set_watchers(
-        std::max<std::int64_t>(static_cast<std::int64_t>(*watchers) - own_watchers, 0));
+    const std::int64_t own =
+        session.calls.own_use(endpoint).requests.started - first->own_requests_ended;
+    // A stream counts only if both scrapes saw it, because etcd notices the end of ours late.
+    use.set_watchers(std::max<std::int64_t>(std::min(first->watchers, now.watchers), 0));
+    use.set_requests(std::max<std::int64_t>({now.responses - first->responses - own,
+                                             std::min(first->keep_alives, now.keep_alives), 0}));
     done(use);
+  }
+
+  Sample SampleOf(std::string_view metrics, std::int64_t watchers) const {
+    const bool copied = endpoint == session.endpoint && session.copier;
+    const std::int64_t own_keep_alives =
+        session.calls.own_use(endpoint).keep_alives.started - before_scrape.keep_alives.ended;
+    return {.responses = ResponsesIn(metrics),
+            .own_requests_ended = before_scrape.requests.ended,
+            .watchers = watchers - (copied ? session.copier->watchers() : 0),
+            .keep_alives = KeepAliveStreamsIn(metrics) - own_keep_alives};
   }
 
   Session& session;
   const std::size_t endpoint;
-  const std::uint64_t own_before = session.calls.requests_ended();
-  std::optional<std::int64_t> responses;  // at the first scrape
+  OwnUse before_scrape;
+  std::optional<Sample> first;
   coppice::EtcdMemberUse use;
   std::function<void(const coppice::EtcdMemberUse&)> done;
 };

@@ -188,8 +188,30 @@ def a_fence_that_cannot_be_lifted_is_reported(program):
         expect(alarms(cluster.etcd.client("v1")), [])
 
 
+def direct_use_of_etcd_stops_a_cutover(program):
+    def use():
+        one, = attach_status(cluster.client("v1"), survey=True)["direct_use"]
+        return one.get("error"), one.get("watchers"), one.get("requests")
+
+    def is_refused(figures):
+        error = cluster.coppicectl().fails(cluster.endpoints("voter"), "attach", "cutover", "--yes")
+        assert figures in error and "add --force" in error and not alarms(direct), error
+
+    with rig.source(program) as etcd, rig.attached_to(etcd) as cluster:
+        direct = etcd.client("v1")
+        with busy_clients(cluster, cluster.client("p1").lease(ttl_s=SHORT_TTL_S)):
+            expect(use(), (None, None, None), "Coppice's own use")
+        with contextlib.closing(direct.stream("LeaseKeepAlive", ID=direct.lease())) as renewals:
+            assert renewals.next()  # It is silent during the survey.
+            is_refused("0 watchers, 1 request")
+        with contextlib.closing(direct.watch(key=b"k")):
+            is_refused("1 watcher")
+            assert "the mode is own" in attached.cut_over(cluster, "--force")
+
+
 def cutover(results, program):
     results.each((an_abort_lifts_the_fence_and_a_cutover_disturbs_no_client, the_next_leader_completes_a_cutover,
+                  direct_use_of_etcd_stops_a_cutover,
                   a_second_cluster_stops_at_the_fence_and_resumes_after_an_abort,
                   only_one_of_two_concurrent_cutovers_can_complete, a_fence_that_cannot_be_lifted_is_reported), program)
 
