@@ -92,7 +92,6 @@ Outcome PlanReplacement(Recovery& recovery) {
   if (failed) return failed;
   std::ranges::inplace_merge(repairs, repairs.begin() + static_cast<std::ptrdiff_t>(saved), {},
                              &KeyRepair::key);
-  for (KeyRepair& repair : repairs) repair.spares_leased = true;
   return {};
 }
 

@@ -11,17 +11,23 @@
 
 namespace coppice::ctl {
 
+bool IsLockKey(std::string_view key, std::int64_t lease) {
+  return lease != 0 && key.ends_with(fmt::format("/{:x}", lease));
+}
+
 KeyRepair::State JudgeRepair(const KeyRepair& repair, std::string_view value,
-                             const mvccpb::KeyValue* current) {
+                             const mvccpb::KeyValue* current, LeasePolicy policy) {
   const bool same = current == nullptr ? repair.remove
                                        : !repair.remove && current->value() == value &&
                                              current->lease() == repair.lease;
   if (same) return KeyRepair::State::kUnneeded;
-  if (repair.spares_leased && current != nullptr && current->lease() != 0) {
-    return KeyRepair::State::kLeased;
-  }
   const Revision modified = current == nullptr ? 0 : current->mod_revision();
-  return modified == repair.expected ? KeyRepair::State::kPending : KeyRepair::State::kChanged;
+  if (modified != repair.expected) return KeyRepair::State::kChanged;
+  // Only a put changes a key's lease, so the guard on the mod revision keeps this verdict true.
+  const std::int64_t lease = current == nullptr ? 0 : current->lease();
+  if (repair.was_lock || IsLockKey(repair.key, lease)) return KeyRepair::State::kLock;
+  if (lease != 0 && !policy.include_leased) return KeyRepair::State::kLeased;
+  return KeyRepair::State::kPending;
 }
 
 std::span<KeyRepair> NextBatch(std::span<KeyRepair> repairs, TxnLimits limits) {
@@ -73,6 +79,8 @@ std::string RepairLine(const KeyRepair& repair, bool hex) {
   switch (repair.state) {
     case KeyRepair::State::kChanged:
       return fmt::format("  skip    {}: changed since", key);
+    case KeyRepair::State::kLock:
+      return fmt::format("  skip    {}: belongs to a lock or election", key);
     case KeyRepair::State::kLeased:
       return fmt::format("  skip    {}: has a lease", key);
     case KeyRepair::State::kLeaseEnded:

@@ -22,6 +22,7 @@ struct KeyRepair {
     kUnneeded,  // The key already has that state.
     // The key is left alone in the remaining states.
     kChanged,
+    kLock,
     kLeased,
     kLeaseEnded,
     kTooLarge,
@@ -33,7 +34,7 @@ struct KeyRepair {
   std::int64_t lease = 0;
   bool remove = false;         // The key did not exist, so `value` and `lease` are unused.
   bool lease_dropped = false;  // Its lease has ended, and `lease` was set to 0.
-  bool spares_leased = false;  // The key is left alone if it has a lease now: it may be a lock.
+  bool was_lock = false;       // See IsLockKey.
   State state = State::kPending;
 
   bool pending() const { return state == State::kPending; }
@@ -42,9 +43,18 @@ struct KeyRepair {
   std::size_t request_bytes() const { return 2 * key.size() + value.bytes + 64; }
 };
 
+// Any key with a lease may be a lock, so by default none is written.
+struct LeasePolicy {
+  bool include_leased = false;  // Writes keys that have a live lease, or would get one back.
+  bool without_lease = false;   // Writes keys whose lease has ended, without one.
+};
+
+// Whether etcd's lock and election recipes would give this name to a key with this lease.
+bool IsLockKey(std::string_view key, std::int64_t lease);
+
 // Compares the repair, whose value is `value`, with the key's current version, or null if absent.
 KeyRepair::State JudgeRepair(const KeyRepair& repair, std::string_view value,
-                             const mvccpb::KeyValue* current);
+                             const mvccpb::KeyValue* current, LeasePolicy policy = {});
 
 struct TxnLimits {
   std::size_t ops = 0;

@@ -25,6 +25,21 @@ TEST(RepairPlan, AKeyIsWrittenOnlyIfUnchangedAndDifferent) {
   EXPECT_EQ(JudgeRepair({.key = "k", .expected = 7, .remove = true}, "", &now), State::kPending);
 }
 
+TEST(RepairPlan, ALeasedKeyIsWrittenOnRequestAndALockNever) {
+  using State = KeyRepair::State;
+  const LeasePolicy all{.include_leased = true, .without_lease = true};
+  mvccpb::KeyValue now;
+  now.set_mod_revision(7);
+  now.set_lease(0xab);
+  KeyRepair repair{.key = "job/1ab", .expected = 7, .remove = true};
+  EXPECT_EQ(JudgeRepair(repair, "", &now), State::kLeased);
+  EXPECT_EQ(JudgeRepair(repair, "", &now, all), State::kPending);
+  repair.key = "job/ab";
+  EXPECT_EQ(JudgeRepair(repair, "", &now, all), State::kLock);
+  EXPECT_EQ(JudgeRepair({.key = "job/ab", .was_lock = true}, "", nullptr, all), State::kLock);
+  EXPECT_FALSE(IsLockKey("job/0", 0));
+}
+
 TEST(RepairPlan, ABatchCountsPendingRepairsAndHoldsAtLeastOne) {
   std::vector<KeyRepair> repairs(5, {.key = "k", .value = {0, 1000}});
   repairs[0].state = KeyRepair::State::kChanged;

@@ -49,7 +49,9 @@ void RecoveryFlags::Add(FlagSet& flags, bool* bare_prefix) {
           : "after a key: all keys that begin with it; otherwise takes the prefix as its value");
   flags.BareAfter(2, bare_prefix);
   flags.RequireSingleValue();  // An unset shell variable must not select all keys.
-  flags.Bool("without-lease", &without_lease,
+  flags.Bool("include-leased", &leases.include_leased,
+             "also write keys that have a live lease, or would get one back");
+  flags.Bool("without-lease", &leases.without_lease,
              "restore keys whose lease has ended, as keys that never expire");
   flags.Bool("yes", &yes, "do not ask for confirmation", 'y');
   flags.Bool("dry-run", &dry_run, "list the whole plan, and write nothing");
@@ -75,12 +77,13 @@ Recovery::Recovery(Context& context, const RecoveryFlags& flags)
               static_cast<std::size_t>(flags.txn_ops_max)),
       writer_(reader_, spool_, space_,
               static_cast<std::size_t>(std::max<std::int64_t>(options_.request_bytes_max, 0)),
-              flags.without_lease) {}
+              flags.leases) {}
 
 Outcome Recovery::SetTarget(KeyRepair& repair, const mvccpb::KeyValue* target) {
   repair.remove = target == nullptr;
   if (target == nullptr) return {};
   repair.lease = target->lease();
+  repair.was_lock = IsLockKey(repair.key, repair.lease);
   return spool_.Add(target->value(), repair.value);
 }
 
@@ -219,6 +222,9 @@ void Recovery::PrintResult() const {
 }
 
 void Recovery::PrintLeaseHint() const {
+  if (Count(KeyRepair::State::kLeased) > 0) {
+    fmt::print("A key with a lease may be a lock. If none of these is, add --include-leased.\n");
+  }
   if (Count(KeyRepair::State::kLeaseEnded) == 0) return;
   fmt::print(
       "To restore the keys of ended leases, add --without-lease. They will then never expire.\n");

@@ -13,7 +13,7 @@ namespace coppice::ctl {
 struct RecoveryFlags {
   std::string prefix;
   std::string key;  // instead of a prefix
-  bool without_lease = false;
+  LeasePolicy leases;
   bool yes = false;
   bool dry_run = false;
   bool force = false;

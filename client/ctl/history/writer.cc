@@ -57,11 +57,11 @@ std::string MissingRight(client::Client& client, etcdserverpb::TxnRequest probe)
 }  // namespace
 
 RepairWriter::RepairWriter(HistoryReader& reader, const Spool& spool, SpaceGuard& space,
-                           std::size_t request_bytes_max, bool without_lease)
+                           std::size_t request_bytes_max, LeasePolicy leases)
     : reader_(reader),
       spool_(spool),
       space_(space),
-      without_lease_(without_lease),
+      leases_(leases),
       limits_{reader.txn_ops_max(),
               request_bytes_max > 0 ? request_bytes_max : kServerRequestBytes} {
   limits_.bytes -= std::min(limits_.bytes, kRequestHeaderBytes);
@@ -73,7 +73,7 @@ TxnLimits RepairWriter::limits() const {
 
 Outcome RepairWriter::Check(std::span<KeyRepair> repairs, Revision revision) {
   // Ended leases are dropped first, so that a repeated run finds its keys already in place.
-  if (Outcome failed = without_lease_ ? CheckLeases(repairs) : Outcome()) return failed;
+  if (Outcome failed = leases_.without_lease ? CheckLeases(repairs) : Outcome()) return failed;
   std::vector<KeyRepair*> pending;
   std::vector<std::string_view> keys;
   for (KeyRepair& repair : repairs) {
@@ -87,11 +87,17 @@ Outcome RepairWriter::Check(std::span<KeyRepair> repairs, Revision revision) {
     if (current != nullptr) {
       if (Outcome failed = spool_.Read(repair.value, value)) return failed;
     }
-    repair.state = JudgeRepair(repair, value, current);
+    repair.state = JudgeRepair(repair, value, current, leases_);
     return {};
   };
   if (Outcome failed = reader_.Lookup(keys, revision, judge)) return failed;
-  return without_lease_ ? Outcome() : CheckLeases(repairs);
+  if (Outcome failed = leases_.without_lease ? Outcome() : CheckLeases(repairs)) return failed;
+  for (KeyRepair* repair : pending) {
+    if (repair->pending() && repair->lease != 0 && !leases_.include_leased) {
+      repair->state = KeyRepair::State::kLeased;
+    }
+  }
+  return {};
 }
 
 Outcome RepairWriter::CheckLeases(std::span<KeyRepair> repairs) {
@@ -109,7 +115,7 @@ Outcome RepairWriter::CheckLeases(std::span<KeyRepair> repairs) {
       ended[repair.lease] = result.reply.ttl() < 0;
     }
     if (!ended[repair.lease]) continue;
-    if (without_lease_) {
+    if (leases_.without_lease) {
       repair.lease = 0;
       repair.lease_dropped = true;
     } else {

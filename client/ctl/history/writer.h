@@ -14,10 +14,9 @@ namespace coppice::ctl {
 // and the guard must outlive it. Thread: one; calls block.
 class RepairWriter {
  public:
-  // `request_bytes_max` is the server's limit, or 0 for its default. With `without_lease`, a key
-  // whose lease has ended is written without one instead of being skipped.
+  // `request_bytes_max` is the server's limit, or 0 for its default.
   RepairWriter(HistoryReader& reader, const Spool& spool, SpaceGuard& space,
-               std::size_t request_bytes_max, bool without_lease);
+               std::size_t request_bytes_max, LeasePolicy leases);
 
   // Updates the state of the pending repairs from the leases, and the keys at `revision` or now.
   Outcome Check(std::span<KeyRepair> repairs, Revision revision = 0);
@@ -43,7 +42,7 @@ class RepairWriter {
   HistoryReader& reader_;
   const Spool& spool_;
   SpaceGuard& space_;
-  const bool without_lease_;
+  const LeasePolicy leases_;
   TxnLimits limits_;
   Revision first_revision_ = 0;
   Revision last_revision_ = 0;

@@ -44,7 +44,7 @@ def leased_keys_and_later_writes_are_left_alone(store):
         store.fill({"/busy/put": "later", "/busy/new-put": "later"})
         store.put("/busy/new-leased", "held", lease=1)
     report = store.answer([*REPLACE, "--prefix=/busy/", "--without-lease"], meanwhile=meanwhile)
-    assert (report.count("has a lease"), report.count("changed since")) == (3, 2), report
+    assert (report.count("has a lease"), report.count("changed since")) == (2, 3), report
     assert store.read("/busy/") == {b"/busy/leased": b"held", b"/busy/lock": b"held", b"/busy/new-leased": b"held",
                                     b"/busy/put": b"later", b"/busy/new-put": b"later", b"/busy/reverted": b"old"}
 

@@ -99,10 +99,35 @@ def later_changes_and_ended_leases_are_left_alone(store):
         store.fill({f"/later/{when}-put": "new", f"/later/{when}-again": "new"})
         store.delete(f"/later/{when}-again")
     change("early", 2)
-    report = store.answer(["undo", revision], meanwhile=lambda: change("late", 3))
+    report = store.answer(["undo", revision, "--include-leased"], meanwhile=lambda: change("late", 3))
     assert (report.count("changed since"), report.count("has ended")) == (4, 2), report
     assert store.read("/later/") == {b"/later/leased": b"old", b"/later/early-put": b"new", b"/later/late-put": b"new"}
     assert store.ask("Range", key=b64("/later/leased")).kvs[0].lease == 1
+
+
+def locks_are_neither_deleted_nor_put_back(store):
+    lease = store.ask("LeaseGrant", TTL=600).ID
+    held, released = (f"/locks/{name}/{lease:x}" for name in ("held", "released"))
+    store.fill({"/locks/config": "good"})
+    for key in (released, "/locks/released-key"):
+        store.put(key, lease=lease)
+    store.ctl("snapshot", "save", "locks.db")
+    first = store.fill({"/locks/config": "bad", "/locks/late": ""})
+    for key in (held, "/locks/held-key"):
+        store.put(key, lease=lease)
+    store.delete(released)
+    undo = ["undo", f"{first}..{store.delete('/locks/released-key')}", "--prefix=/locks/"]
+    report = store.answer(undo, meanwhile=lambda: store.put("/locks/late", lease=lease))
+    for line in (f'"{held}": belongs to a lock', f'"{released}": belongs to a lock', '"/locks/held-key": has a lease',
+                 '"/locks/released-key": has a lease', '"/locks/late": changed since', "add --include-leased"):
+        assert line in report, report
+    assert "Wrote 0 keys" in store.ctl("snapshot", "extract", "locks.db", "--prefix=/locks/", "--yes")
+    kept = {b"/locks/config": b"good", held.encode(): b"", b"/locks/late": b""}
+    assert store.read("/locks/") == kept | {b"/locks/held-key": b""}
+    store.ctl(*undo, "--include-leased", "--yes")
+    assert store.read("/locks/") == kept | {b"/locks/released-key": b""}
+    store.ctl("undo", store.ask("LeaseRevoke", ID=lease).header.revision, "--without-lease", "--yes")
+    assert sorted(store.read("/locks/")) == [b"/locks/config", b"/locks/late", b"/locks/released-key"]
 
 
 def large_values_survive_a_compaction_after_the_plan(store):
@@ -215,7 +240,8 @@ def keys_of_ended_leases_come_back_on_request(store):
             store.put(f"/revoked/{number}", "old", lease=lease)
         store.ctl("snapshot", "save", "leases.db")
         revisions = f"{store.ask('LeaseRevoke', ID=early).header.revision}..{store.delete('/revoked/')}"
-        words = [*(["snapshot", "extract", "leases.db"] if extract else ["undo", revisions]), "--prefix=/revoked/"]
+        words = [*(["snapshot", "extract", "leases.db"] if extract else ["undo", revisions]), "--include-leased",
+                 "--prefix=/revoked/"]
         assert "add --without-lease" in store.ctl(*words, "--dry-run")
         assert "add --without-lease" in store.ctl(*words[:-1], "--prefix=/revoked/0", "--yes")
         report = store.answer([*words, "--without-lease"], meanwhile=lambda: store.ask("LeaseRevoke", ID=late))
@@ -322,13 +348,14 @@ def a_forbidden_lease_is_found_before_any_write(store):
     for key in ("/team/a/leased", "/other"):
         store.ctl(root, "put", key, "old", f"--lease={lease}")
     revision = json.loads(store.ctl(root, "del", "/team/a/", "--prefix", "-w", "json"))["header"]["revision"]
-    done = coppicectl.run(store.endpoint, ann, "undo", str(revision), "--prefix=/team/a/", "--yes")
+    undo = ann, "undo", str(revision), "--prefix=/team/a/", "--include-leased", "--yes"
+    done = coppicectl.run(store.endpoint, *undo)
     if store.is_etcd and "Wrote 201 keys" in done.stdout:
         return  # This release does not check leases in transactions.
     assert done.returncode == 1 and f'"/team/a/leased" needs lease {lease}' in done.stderr, done.stderr
     assert not store.ctl(ann, "get", "/team/a/", "--prefix")
     store.ctl(root, "del", "/other")
-    assert "Wrote 201 keys" in store.ctl(ann, "undo", revision, "--prefix=/team/a/", "--yes")
+    assert "Wrote 201 keys" in store.ctl(*undo)
 
 
 def lower_server_limits_split_the_plan(kind):
@@ -415,7 +442,7 @@ CASES = [the_manual_recovers_keys_under_concurrent_writes, a_small_undo_is_one_r
          a_signal_ends_the_writes_with_a_summary, a_slow_undo_prints_no_progress_into_a_pipe,
          each_key_is_guarded_separately, a_range_reaches_back_past_an_undo, an_empty_or_repeated_prefix_is_refused,
          undo_takes_a_key_and_a_bare_prefix, history_of_an_unchanged_key_hints_at_prefix,
-         keys_of_ended_leases_come_back_on_request,
+         keys_of_ended_leases_come_back_on_request, locks_are_neither_deleted_nor_put_back,
          a_compressed_or_empty_backup_is_named, diff_says_that_a_single_key_did_not_change,
          binary_keys_and_values_stay_text, history_lists_the_newest_or_from_a_revision,
          refusals_name_the_cause_and_write_nothing, the_backup_script_records_its_last_success,
