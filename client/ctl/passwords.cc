@@ -75,18 +75,20 @@ Outcome ReadPasswordLine(std::string& line) {
   if (Outcome failed = DropBom(line)) return failed;
   line.erase(line.find_last_not_of(kWhitespace) + 1);
   line.erase(0, line.find_first_not_of(kWhitespace));
-  if (line.empty()) fmt::print(stderr, "Warning: the password on standard input is empty\n");
   return {};
 }
 
-Outcome ReadFirstWord(std::string& password) {
+// etcdctl would set only the first word, so either reading of such a line surprises someone.
+Outcome ReadOneWord(std::string& password) {
   const EchoOff hidden;
   if (Outcome failed = ReadPasswordLine(password)) return failed;
-  const std::size_t end = password.find_first_of(kWhitespace);
-  if (end == std::string::npos) return {};
-  password.resize(end);
-  fmt::print(stderr, "Warning: with --interactive=false, the password ends at the first space\n");
-  return {};
+  if (password.empty()) {
+    return BadArgs("the password on standard input is empty; give it on the first line");
+  }
+  if (password.find_first_of(kWhitespace) == std::string::npos) return {};
+  return BadArgs(
+      "with --interactive=false, a password cannot contain whitespace; omit that flag, and give "
+      "the password twice, on two lines");
 }
 
 }  // namespace
@@ -102,7 +104,7 @@ Outcome AskPassword(std::string_view prompt, std::string& password) {
 }
 
 Outcome ReadNewPassword(const std::string& user, bool interactive, std::string& password) {
-  if (!interactive) return ReadFirstWord(password);
+  if (!interactive) return ReadOneWord(password);
   if (Outcome failed = AskPassword(fmt::format("Password of {}: ", user), password)) return failed;
   if (password.empty()) return BadArgs("empty password");
   std::string again;
@@ -119,7 +121,13 @@ Outcome CompleteCredentials(std::string_view prompt, client::Credentials& creden
     return {};
   }
   const std::size_t colon = credentials.user.find(':');
-  if (colon == std::string::npos) return AskPassword(prompt, credentials.password);
+  if (colon == std::string::npos) {
+    if (Outcome failed = AskPassword(prompt, credentials.password)) return failed;
+    if (credentials.password.empty()) {
+      fmt::print(stderr, "Warning: the password on standard input is empty\n");
+    }
+    return {};
+  }
   if (colon == 0) return BadArgs("empty user name is not allowed");
   credentials.password = credentials.user.substr(colon + 1);
   credentials.user.resize(colon);

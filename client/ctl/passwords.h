@@ -16,7 +16,8 @@ namespace coppice::ctl {
 // Surrounding whitespace is dropped, as in etcdctl.
 Outcome AskPassword(std::string_view prompt, std::string& password);
 
-// Reads the password to set for `user`: twice with prompts, or else the first word of a line.
+// Reads the password to set for `user`: twice with prompts, or else a line with one word.
+// An empty password is refused.
 Outcome ReadNewPassword(const std::string& user, bool interactive, std::string& password);
 
 // Completes credentials that hold the values of the flags. Without a password or token, it splits

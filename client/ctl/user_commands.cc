@@ -30,6 +30,9 @@ class UserAddCommand final : public Command {
     if (colon == 0) return BadArgs("empty user name is not allowed");
     password_ = user_.substr(colon + 1);
     user_.resize(colon);
+    if (password_.empty()) {
+      return BadArgs("the password after the colon is empty; give one, or use --no-password");
+    }
     WarnOfBomOrCr("the password", password_);
     return {};
   }

@@ -155,6 +155,20 @@ def a_password_on_stdin_is_text(ctl):
     ctl.ok(f"{ROOT} user delete bom")
 
 
+def a_new_password_is_neither_cut_nor_empty(ctl):
+    for command in ("add phrase", "passwd ann"):
+        line = f"{ROOT} user {command} --interactive=false < "
+        for text in ("two words\n", "two\twords", "cr\ralone\r"):
+            ctl.fails(line + text, 128, "cannot contain whitespace")
+        for text in ("\n", " \r\n", "\ufeff", "\nsecond\n"):
+            ctl.fails(line + text, 128, "is empty")
+    ctl.fails(f"{ROOT} user add phrase:", 128, "is empty")
+    ctl.ok(f"{ANN} user get ann")
+    ctl.ok(f"{ROOT} user add phrase < \ufefftwo words\r\ntwo words\r\n")
+    ctl.ok("'--user=phrase:two words' user get phrase")
+    ctl.ok(f"{ROOT} user delete phrase")
+
+
 def prompt_hides_the_password(ctl):
     for interrupt in (False, True):
         master, terminal = pty.openpty()
@@ -319,9 +333,10 @@ def main():
     results.case("coppicectl answers as etcdctl does", same_as_etcdctl)
     with open_cluster() as endpoint:
         if results.case("auth enable and status", enable_and_status, Ctl(endpoint)):
-            for case in (environment_and_tokens, a_password_on_stdin_is_text, prompt_hides_the_password,
-                         endpoints_and_snapshots, watch_outlives_its_token, keep_alive_outlives_its_token,
-                         locks_and_elections, mirror, load_generator, load_generator_logs_in_again):
+            for case in (environment_and_tokens, a_password_on_stdin_is_text, a_new_password_is_neither_cut_nor_empty,
+                         prompt_hides_the_password, endpoints_and_snapshots, watch_outlives_its_token,
+                         keep_alive_outlives_its_token, locks_and_elections, mirror, load_generator,
+                         load_generator_logs_in_again):
                 results.case(case.__name__.replace("_", " "), case, Ctl(endpoint))
     results.case("deploy/local.sh up --auth", local_cluster)
     return results.close()
