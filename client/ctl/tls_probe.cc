@@ -179,6 +179,23 @@ std::string ServerCertificateFault(long verify_result, const ProbeTarget& target
   }
 }
 
+// For a server that has accepted OpenSSL's defaults. gRPC offers only the curve P-256, and in TLS
+// 1.2 that list also restricts the certificates' keys (RFC 8422, section 5.3).
+std::string CurveFault(const ProbeTarget& target, const client::Tls& tls, int version,
+                       Micros timeout) {
+  const auto session = NewTlsSession(target.ServerName(), tls);
+  if (!session.ok() || SSL_set1_groups_list(session->get(), "P-256") != 1) return "";
+  const Handshake result = TryHandshake(session->get(), target, timeout);
+  if (result.served || result.timed_out || result.reason == 0) return "";
+  if (version != TLS1_2_VERSION) {
+    return "the server refuses a key exchange on P-256, the only curve that this client offers; "
+           "allow that curve at the server";
+  }
+  return "the server has only TLS 1.2, where this client supports no curve but P-256, and a "
+         "certificate or the key exchange needs another, such as P-384; allow TLS 1.3 at the "
+         "server, or use P-256 or RSA certificates";
+}
+
 std::string FindTlsFault(const std::string& endpoint, const client::Tls& tls, Micros timeout) {
   const ProbeTarget target = ParseProbeTarget(endpoint, tls);
   const auto session =
@@ -194,7 +211,7 @@ std::string FindTlsFault(const std::string& endpoint, const client::Tls& tls, Mi
   if (result.verify_result != X509_V_OK) {
     return ServerCertificateFault(result.verify_result, target);
   }
-  if (result.served) return "";
+  if (result.served) return CurveFault(target, tls, SSL_version(session->get()), timeout);
   if (!result.server_uses_tls) {
     if (result.reason != SSL_R_WRONG_VERSION_NUMBER && !SpeaksPlainHttp2(target, timeout))
       return "";

@@ -59,6 +59,21 @@ def each_mistake_has_its_message(nodes):
     Tool(dead).fails(f"get k {good}", 2, "is the server running?")
 
 
+def a_curve_that_tls_1_2_rules_out_is_named(nodes):
+    subprocess.run(["openssl", "req", "-x509", "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-384", "-nodes",
+                    "-subj", "/CN=server", "-addext", f"subjectAltName=IP:{harness.HOST}",
+                    "-keyout", "P-384.key", "-out", "P-384.pem"], capture_output=True, check=True)
+    old, new = (nodes.start("voter", f"v{minor}", listen_peer_urls=network.url(), tls_max_version=f"TLS1.{minor}",
+                            listen_client_urls=network.url(scheme="https"), cert_file="P-384.pem",
+                            key_file="P-384.key") for minor in (2, 3))
+
+    def works_or_names_the_cause():  # Newer releases of gRPC offer more curves.
+        done = Tool(old).run("get k --cacert=P-384.pem")
+        return done.returncode == 0 or "allow TLS 1.3 at the server" in done.stderr
+    harness.eventually(works_or_names_the_cause)
+    harness.eventually(lambda: Tool(new).run("get k --cacert=P-384.pem").returncode == 0)
+
+
 def help_groups_the_tls_flags():
     group = Tool("").ok("--help").split(" TLS:\n")[1].split("\n\n")[0]
     assert [line.split()[0] for line in group.splitlines()] == [
@@ -68,6 +83,7 @@ def help_groups_the_tls_flags():
 def main():
     results = harness.Results()
     results.case("each TLS mistake has its message", network.run, each_mistake_has_its_message)
+    results.case("a curve that TLS 1.2 rules out is named", network.run, a_curve_that_tls_1_2_rules_out_is_named)
     results.case("--help groups the TLS flags", help_groups_the_tls_flags)
     return results.close()
 
