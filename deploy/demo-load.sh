@@ -21,6 +21,6 @@ show() {
 show coppice-loadgen run mixed --target "$endpoints" --prefix "$prefix" --keys 500 --preload \
   --consistency linearizable,bounded,serializable --watchers 2 --rate 2000 --warmup 0s --duration 3s \
   --quiet --record "$scratch/history.jsonl" --json "$scratch/run.json"
-# The generator counts failed requests and malformed replies, but still exits with 0.
+# The generator counts failed requests, but still exits with 0.
 grep -q '"bad": 0,' "$scratch/run.json" || { echo "some requests failed or got a wrong reply" >&2; exit 1; }
 show coppice-loadgen check "$scratch/history.jsonl"

@@ -97,6 +97,11 @@ int Publish(const Options& options, const RunResult& result, Outputs& outputs) {
   if (const std::uint64_t reads = result.Sum(&Series::wrong_consistency); reads > 0) {
     return Fail(1, fmt::format("{} reads did not get the consistency that they asked for", reads));
   }
+  if (const std::uint64_t wrong = result.Sum(&Series::wrong); wrong > 0) {
+    return Fail(1, fmt::format("{} replies were wrong; if another program wrote these keys, use "
+                               "another --prefix, or read them with --existing-keys",
+                               wrong));
+  }
   if (!result.fleet.clean()) return Fail(1, "leases were lost, or not renewed in time");
   if (result.ok() == 0) return Fail(1, "no request was answered without an error");
   if (!result.watch.clean()) return Fail(1, "watches were not served right");

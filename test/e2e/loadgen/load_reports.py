@@ -126,6 +126,15 @@ def every_listener_serves_the_consistency_that_was_asked_for(voter):
     assert reads["confirmed"] == reads["ok"] > 0, reads
 
 
+def a_wrong_reply_fails_the_run(voter):
+    target, line = voter["plain"], "range --prefix=wrong/ --operations=100"
+    measure(target, line + " --preload")
+    key = gateway.call(target, "kv/range", {"key": b64("wrong/"), "range_end": b64("wrong0")})["kvs"][0]["key"]
+    gateway.call(target, "kv/put", {"key": key, "value": b64("another program's")})
+    done = run(target, line)
+    assert done.returncode == 1 and "replies were wrong" in done.stderr and "linearizable" in done.stdout, done
+
+
 def the_report_has_the_stored_value_size(voter):
     measure(voter["plain"], "put --prefix=sized/ --preload --operations=1 --value-size=1KiB")
     for scenario in ("range", "list"):
@@ -265,7 +274,7 @@ def on_one_voter(nodes, results):
                 listen_client_urls=",".join(f"http://{voter[name]}{query}" for name, query in DEFAULTS.items()))
     network.serves(f"http://{voter['plain']}")
     results.each((every_listener_serves_the_consistency_that_was_asked_for, the_report_has_the_stored_value_size,
-                  mixed_has_rows_for_its_lists, existing_keys_are_read_and_never_written,
+                  a_wrong_reply_fails_the_run, mixed_has_rows_for_its_lists, existing_keys_are_read_and_never_written,
                   output_paths_are_checked_first, files_are_replaced_only_by_a_result,
                   every_scenario_reports_when_it_is_interrupted, a_hung_server_does_not_hold_up_the_partial_report),
                  voter | {"pid": nodes.processes["v1"].pid})
