@@ -122,6 +122,10 @@ std::optional<int> ParseFlags(int argc, const char* const* argv, LearnerOptions&
   if (options.data_dir.empty()) options.data_dir = options.flags.name + ".coppice";
   if (options.listen_peer_urls.empty()) options.listen_peer_urls = {{"localhost", 2380}};
   WarnOfUnboundPeerPorts(options);
+  for (const api::Url& url : options.advertise_peer_urls.empty() ? options.listen_peer_urls
+                                                                 : options.advertise_peer_urls) {
+    options.flags.http_access.AddOwnName(url.host);
+  }
   if (const Status archive = ResolveArchive(target, options); !archive.ok()) {
     return process::FlagError(archive);
   }

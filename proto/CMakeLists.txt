@@ -59,13 +59,15 @@ add_custom_target(coppice_proto_headers
 # All messages by name, for those who make them of JSON (common/api/http/gateway): the lite runtime knows no
 # names.
 set(descriptors "${CMAKE_CURRENT_BINARY_DIR}/descriptors")
+set(described ${protos} "${CMAKE_CURRENT_SOURCE_DIR}/reflection/v1.proto"
+              "${CMAKE_CURRENT_SOURCE_DIR}/reflection/v1alpha.proto")
 add_custom_command(
   OUTPUT "${descriptors}.cc"
   COMMAND protobuf::protoc "--proto_path=${CMAKE_CURRENT_SOURCE_DIR}" --include_imports
-          "--descriptor_set_out=${descriptors}.bin" ${protos}
+          "--descriptor_set_out=${descriptors}.bin" ${described}
   COMMAND "${CMAKE_COMMAND}" "-DIN=${descriptors}.bin" "-DOUT=${descriptors}.cc" -P
           "${CMAKE_CURRENT_SOURCE_DIR}/embed.cmake"
-  DEPENDS ${protos} "${CMAKE_CURRENT_SOURCE_DIR}/embed.cmake"
+  DEPENDS ${described} "${CMAKE_CURRENT_SOURCE_DIR}/embed.cmake"
   VERBATIM)
 add_library(coppice_descriptors STATIC "${descriptors}.cc")
 target_include_directories(coppice_descriptors PUBLIC "${CMAKE_CURRENT_SOURCE_DIR}")

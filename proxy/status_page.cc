@@ -4,8 +4,8 @@
 #include <cstddef>
 #include <utility>
 
+#include "common/process/listeners.h"
 #include "common/process/page_logins.h"
-#include "common/process/process_metrics.h"
 #include "proxy/proxy.h"
 
 namespace coppice::proxy {
@@ -79,7 +79,10 @@ std::unique_ptr<rpc::Server> StatusPage::MakeServer(std::function<replica::Regis
                              [this, &first] { return CheckRules(first.pool(), self_); },
                              flags.listen.ui_allow_anonymous, flags.listen.ui_show_names,
                              process::CheckPageLogins(flags)});
-  return page_->MakeServer(process::MetricsServerOptions(proxy_.runtime()),
+  const auto auth_enabled = [&first] {
+    return auth::IsEnabled(first.node().authenticator()->rules());
+  };
+  return page_->MakeServer(process::MetricsServerOptions(flags, proxy_.runtime(), auth_enabled),
                            first.Http(/*client_port=*/false));
 }
 

@@ -90,6 +90,10 @@ Bio DialTarget(const ProbeTarget& target, Micros timeout) {
     const int fd = socket(BIO_ADDRINFO_family(each), SOCK_STREAM | SOCK_CLOEXEC, 0);
     if (fd < 0) continue;
     Bio connection(BIO_new_socket(fd, BIO_CLOSE), BIO_free_all);
+    if (!connection) {
+      BIO_closesocket(fd);
+      continue;
+    }
     setsockopt(fd, SOL_SOCKET, SO_RCVTIMEO, &limit, sizeof limit);
     setsockopt(fd, SOL_SOCKET, SO_SNDTIMEO, &limit, sizeof limit);  // also limits connect()
     if (BIO_connect(fd, BIO_ADDRINFO_address(each), 0) == 1) return connection;

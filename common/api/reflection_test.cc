@@ -41,6 +41,9 @@ TEST(Reflection, ListsServicesAndDescribesThem) {
   }
   EXPECT_THAT(names, ElementsAre("etcdserverpb.KV", "grpc.reflection.v1.ServerReflection",
                                  "grpc.reflection.v1alpha.ServerReflection"));
+  for (const std::string& name : names) {
+    EXPECT_EQ(Values(Ask(reflection, 4, name), 4).size(), 1U) << name;
+  }
 
   const std::string files = Values(Ask(reflection, 4, "etcdserverpb.KV.Range"), 4).at(0);
   std::vector<std::string> packages;

@@ -7,7 +7,8 @@
 namespace coppice::backup {
 
 Sha256::Sha256() : context_(EVP_MD_CTX_new()) {
-  COPPICE_CHECK(EVP_DigestInit_ex(context_, EVP_sha256(), nullptr) == 1);
+  COPPICE_CHECK(context_ != nullptr && EVP_DigestInit_ex(context_, EVP_sha256(), nullptr) == 1,
+                "OpenSSL provides SHA-256; check its configuration (OPENSSL_CONF)");
 }
 
 Sha256::~Sha256() {

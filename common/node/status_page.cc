@@ -11,8 +11,8 @@
 #include "common/node/read_lease/board.h"
 #include "common/node/services/response.h"
 #include "common/node/store_tier.h"
+#include "common/process/listeners.h"
 #include "common/process/page_logins.h"
-#include "common/process/process_metrics.h"
 
 namespace coppice::node {
 namespace {
@@ -124,7 +124,9 @@ std::unique_ptr<rpc::Server> StatusPage::MakeServer(rpc::HttpHandler http) {
       ui::PageServer::Source{io.loop(), io.node(), gatherer_, [this] { return CheckRules(); },
                              flags_.listen.ui_allow_anonymous, flags_.listen.ui_show_names,
                              process::CheckPageLogins(flags_)});
-  return page_->MakeServer(process::MetricsServerOptions(tier_.runtime()), std::move(http));
+  const auto auth_enabled = [this] { return auth::IsEnabled(tier_.core().rules()); };
+  return page_->MakeServer(process::MetricsServerOptions(flags_, tier_.runtime(), auth_enabled),
+                           std::move(http));
 }
 
 void StatusPage::AnnounceStop(const std::vector<api::Url>& upstreams, std::function<void()> done) {

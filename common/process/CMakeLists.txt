@@ -22,6 +22,7 @@ coppice_library(process
           data_dir/rules_floor.cc data_dir/served_mark.cc flags/memory_flags.cc flags/limits_file.cc log_writers.cc
           memory_limit_watch.cc quota_time.cc worker_times.cc flags/unsupported_flags.cc srv_peers.cc
           flags/access_flags.cc flags/config_check.cc flags/environment.cc flags/ignored_settings.cc flags/near_miss.cc
+          flags/shared_flags.cc
   DEPS process_signals process_values auth_tokens replica api rpc tls trace io base CLI11::CLI11 OpenSSL::Crypto yaml-cpp)
 
 coppice_test(process_test

@@ -43,6 +43,22 @@ std::string HostName() {
   return host;
 }
 
+rpc::HttpAccess AccessWithOwnNames(const CommonFlags& flags) {
+  rpc::HttpAccess access = flags.http_access;
+  access.AddOwnName(HostName());
+  for (const api::ListenUrl& listen : ListenersOf(flags)) access.AddOwnName(listen.url.host);
+  for (const api::Url& url : flags.advertise_client_urls) access.AddOwnName(url.host);
+  for (const api::Url& url : flags.listen_metrics_urls) access.AddOwnName(url.host);
+  return access;
+}
+
+// Each listener takes a descriptor, and a proxy may have one for each of a thousand namespaces.
+std::size_t ClientsBesideListeners(Host& host, bool has_store, const CommonFlags& flags) {
+  constexpr std::size_t kClientsLeast = 8;
+  const std::size_t listeners = ClientBindings(flags).size() + MetricsBindings(flags).size();
+  return std::max(host.ClientsMax(has_store), listeners + kClientsLeast) - listeners;
+}
+
 int FirstHttpOnly(const CommonFlags& flags) {
   return static_cast<int>(flags.listen_client_urls.size() +
                           flags.listen.proxy_protocol_urls.size());
@@ -131,10 +147,21 @@ api::Frontend::Options FrontendOptions(const CommonFlags& flags, Runtime& runtim
   options.load = flags.load;
   options.server.first_http_only_listener = FirstHttpOnly(flags);
   options.server.memory = &runtime.memory();
-  options.server.http_access = flags.http_access;
+  options.server.http_access = AccessWithOwnNames(flags);
   options.server.connection = flags.client_connection;
-  options.server.census =
-      std::make_shared<rpc::ConnectionCensus>(runtime.host().ClientsMax(/*has_store=*/true));
+  options.server.census = std::make_shared<rpc::ConnectionCensus>(
+      ClientsBesideListeners(runtime.host(), /*has_store=*/true, flags));
+  return options;
+}
+
+rpc::ServerOptions MetricsServerOptions(const CommonFlags& flags, Runtime& runtime,
+                                        std::function<bool()> auth_enabled) {
+  rpc::ServerOptions options;
+  options.memory = &runtime.memory();
+  options.urgent = true;
+  options.http_access = AccessWithOwnNames(flags);
+  options.http_access->metrics_port = true;
+  options.auth_enabled = std::move(auth_enabled);
   return options;
 }
 
@@ -157,7 +184,7 @@ Status ClientListeners::ListenForClients(const std::vector<rpc::Server*>& server
     metrics.AddGauge("coppice_client_connections", "Connections of clients", "",
                      [server] { return static_cast<double>(server->connections()); });
   }
-  const std::size_t clients_max = runtime_.host().ClientsMax(has_store);
+  const std::size_t clients_max = ClientsBesideListeners(runtime_.host(), has_store, flags_);
   metrics.AddGauge("coppice_client_connections_max",
                    "Connections that clients may have; the other descriptors are for files and for "
                    "other processes",

@@ -36,6 +36,11 @@ rpc::Acceptor::Options AcceptorOptions(const Binding& binding, const ListenFlags
 // Returns what the flags say about every loop's frontend.
 api::Frontend::Options FrontendOptions(const CommonFlags& flags, Runtime& runtime);
 
+// Returns the options of a metrics port that serves the status page. `auth_enabled` is called on
+// the server's loop.
+rpc::ServerOptions MetricsServerOptions(const CommonFlags& flags, Runtime& runtime,
+                                        std::function<bool()> auth_enabled);
+
 // Returns a monitor that watches the client and peer certificates.
 tls::Monitor MonitorCertificates(const CommonFlags& flags, metrics::Registry& metrics);
 

@@ -92,11 +92,4 @@ void AddBuildMetrics(NodeRole role, metrics::Registry& metrics) {
                    fmt::format(R"(server_version="{}")", kEtcdVersion), [] { return 1.0; });
 }
 
-rpc::ServerOptions MetricsServerOptions(Runtime& runtime) {
-  rpc::ServerOptions options;
-  options.memory = &runtime.memory();
-  options.urgent = true;
-  return options;
-}
-
 }  // namespace coppice::process

@@ -4,7 +4,6 @@
 #include "common/base/metrics.h"
 #include "common/base/node_role.h"
 #include "common/process/runtime.h"
-#include "common/rpc/server.h"
 
 namespace coppice::process {
 
@@ -15,7 +14,5 @@ void AddProcessMetrics(Runtime& runtime, const MemoryPlan& plan, metrics::Regist
 
 // Registers the release, the etcd version that it implements, and the tier.
 void AddBuildMetrics(NodeRole role, metrics::Registry& metrics);
-
-rpc::ServerOptions MetricsServerOptions(Runtime& runtime);
 
 }  // namespace coppice::process

@@ -4,7 +4,7 @@
 #include <cstdlib>
 
 #include "common/base/check.h"
-#include "common/rpc/glitch_limit.h"
+#include "common/rpc/nghttp2_limits.h"
 
 namespace coppice::rpc {
 namespace {
@@ -115,6 +115,7 @@ ClientSession::ClientSession(io::Loop& loop, Host& host, std::shared_ptr<ClientP
   nghttp2_option_set_no_auto_window_update(options, 1);
   nghttp2_option_set_no_closed_streams(options, 1);
   AllowLateFrames(options);
+  AllowQueuedFrames(options);
   COPPICE_CHECK(nghttp2_session_client_new3(&session_, Callbacks::Get(), this, options,
                                             pool_->memory.get()) == 0);
   nghttp2_option_del(options);

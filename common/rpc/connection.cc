@@ -5,6 +5,7 @@
 #include "common/base/free_memory.h"
 #include "common/base/log.h"
 #include "common/base/rng.h"
+#include "common/io/revocable.h"
 #include "common/rpc/connection_census.h"
 
 namespace coppice::rpc {
@@ -234,6 +235,7 @@ bool ServerConnection::TakesTooLong(Time now) const {
 }
 
 void ServerConnection::Tick(Time now) {
+  if (io::IsRevoked(socket_->stream().filter())) return owner_.OnGone(*this);
   if (delivery_.begun() && now < ends_at_) return;  // it can no longer be pinged
   if (http1_ != nullptr) http1_->Tick(now);
   // The socket is not read while it has a backlog, so the answer to a ping may be waiting unseen.

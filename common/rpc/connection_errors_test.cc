@@ -8,7 +8,7 @@
 
 #include "common/base/log.h"
 #include "common/rpc/client_session.h"
-#include "common/rpc/glitch_limit.h"
+#include "common/rpc/nghttp2_limits.h"
 #include "common/rpc/session.h"
 #include "common/rpc/testing/manual_loop.h"
 #include "common/rpc/testing/raw_client.h"
@@ -77,6 +77,20 @@ TEST_F(ConnectionErrors, TheServerIgnoresLateFrames) {
 TEST_F(ConnectionErrors, TheClientIgnoresLateFrames) {
   ASSERT_TRUE(CallIsAnswered());
   EXPECT_TRUE(client_.Receive(Frames(50'000, NGHTTP2_DATA, 1, 1)));
+  EXPECT_TRUE(CallIsAnswered());
+}
+
+// This is twice what nghttp2 allows by default from 1.71 on.
+TEST_F(ConnectionErrors, BothEndsMayQueueAFrameForEveryStream) {
+  constexpr int kCalls = 10'000;
+  ASSERT_TRUE(CallIsAnswered());
+  const auto headers = client_.Prepare("/test.Echo/Nothing", {}, 0);
+  for (int i = 0; i < kCalls; ++i) client_.Start(headers, nullptr, 0, *this);
+  ASSERT_TRUE(client_.Receive(Frames(1, NGHTTP2_PING, 0, 8)));
+  for (int turn = 0; turn < 1000 && finished_ <= kCalls; ++turn) {
+    ASSERT_TRUE(server_.Receive(Output(client_)) && client_.Receive(Output(server_)));
+  }
+  EXPECT_EQ(finished_, kCalls + 1);
   EXPECT_TRUE(CallIsAnswered());
 }
 

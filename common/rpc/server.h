@@ -200,7 +200,7 @@ struct ServerOptions {
   Micros patience = 30 * kSecond;
   // For POSTs of plain HTTP clients; outlives the server. Null: they are refused.
   Transcoder* transcoder = nullptr;
-  // Unset, as on a metrics port: Host and Origin are not checked, and no CORS headers are sent.
+  // If unset, Host and Origin are not checked, and no CORS headers are sent.
   std::optional<HttpAccess> http_access = std::nullopt;
   // While this returns true, the gateway refuses clients whose certificate names a user.
   std::function<bool()> auth_enabled = nullptr;

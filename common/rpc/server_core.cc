@@ -5,7 +5,7 @@
 #include "common/base/check.h"
 #include "common/base/log.h"
 #include "common/rpc/call.h"
-#include "common/rpc/glitch_limit.h"
+#include "common/rpc/nghttp2_limits.h"
 
 namespace coppice::rpc {
 namespace {
@@ -38,6 +38,7 @@ ServerCore::ServerCore(io::Loop& the_loop, const ServerOptions& the_options,
   // nghttp2 would count every reset; ServerSession::OnReset counts the harmful ones.
   nghttp2_option_set_stream_reset_rate_limit(session_options, UINT32_MAX, UINT32_MAX);
   AllowLateFrames(session_options);
+  AllowQueuedFrames(session_options);
 }
 
 ServerCore::~ServerCore() {

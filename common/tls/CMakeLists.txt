@@ -2,7 +2,7 @@ find_package(OpenSSL REQUIRED)
 
 coppice_library(tls
   SOURCES certificate.cc cipher_suites.cc context.cc credentials.cc filter.cc make_pair.cc pem_files.cc
-          monitor.cc validity.cc
+          library_check.cc monitor.cc validity.cc
   DEPS io base OpenSSL::SSL OpenSSL::Crypto fmt::fmt)
 
 coppice_library(tls_test_authority

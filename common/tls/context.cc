@@ -7,6 +7,7 @@
 #include <string_view>
 #include <utility>
 
+#include "common/base/check.h"
 #include "common/tls/cipher_suites.h"
 #include "common/tls/pem_files.h"
 
@@ -102,6 +103,12 @@ Status Context::Make() {
 
 StatusOr<ContextPtr> Context::MakeSide(bool server, const Pair* self_signed) {
   ContextPtr made(SSL_CTX_new(server ? TLS_server_method() : TLS_client_method()));
+  if (made == nullptr) {
+    return Bad(
+        fmt::format("OpenSSL cannot set up TLS ({}); correct its configuration, or set "
+                    "OPENSSL_CONF to another file",
+                    LastError()));
+  }
   SSL_CTX& context = *made;
   SSL_CTX_set_app_data(&context, this);
   // A client may not have keys made again and again; memory of idle connections is given back.
@@ -113,8 +120,10 @@ StatusOr<ContextPtr> Context::MakeSide(bool server, const Pair* self_signed) {
   SSL_CTX_set_mode(&context, SSL_MODE_NO_AUTO_CHAIN);
   COPPICE_RETURN_IF_ERROR(Choose(context));
   if (self_signed != nullptr) {
-    SSL_CTX_use_certificate(&context, self_signed->certificate.get());
-    SSL_CTX_use_PrivateKey(&context, self_signed->key.get());
+    if (SSL_CTX_use_certificate(&context, self_signed->certificate.get()) != 1 ||
+        SSL_CTX_use_PrivateKey(&context, self_signed->key.get()) != 1) {
+      return Bad("cannot use a self-signed certificate; give a certificate file: " + LastError());
+    }
   } else {
     COPPICE_RETURN_IF_ERROR(Show(context, server));
     COPPICE_RETURN_IF_ERROR(Trust(context, server));
@@ -124,6 +133,8 @@ StatusOr<ContextPtr> Context::MakeSide(bool server, const Pair* self_signed) {
     SSL_CTX_set_session_cache_mode(&context, SSL_SESS_CACHE_OFF);
     // Those of TLS 1.3 took a third of a handshake's time, and gRPC's clients do not use them.
     SSL_CTX_set_num_tickets(&context, 0);
+    // A resumed session lacks the chain that Revokes needs.
+    if (!revoked_.empty()) SSL_CTX_set_options(&context, SSL_OP_NO_TICKET);
     if (!protocols_.empty()) {
       SSL_CTX_set_alpn_select_cb(&context, ChooseProtocol, const_cast<std::string*>(&protocols_));
     }
@@ -228,25 +239,49 @@ int Context::Check(int good, X509_STORE_CTX* store) {
 // Verification stops at the first trusted certificate. If the CA file also holds that one's
 // issuers, revoking any of them must still lock out everything below it.
 bool Context::IsRevokedAboveAnchor(X509_STORE_CTX& store) const {
-  constexpr int kIssuersMax = 10;  // Cross-signed CAs can form a cycle.
   const int top = sk_X509_num(X509_STORE_CTX_get0_chain(&store)) - 1;
-  if (revoked_.empty() || X509_STORE_CTX_get_error_depth(&store) != top) return false;
-  X509* current = X509_STORE_CTX_get_current_cert(&store);
+  return !revoked_.empty() && X509_STORE_CTX_get_error_depth(&store) == top &&
+         HasRevokedIssuer(store, *X509_STORE_CTX_get_current_cert(&store));
+}
+
+bool Context::HasRevokedIssuer(X509_STORE_CTX& store, X509& anchor) const {
+  constexpr int kIssuersMax = 10;  // Cross-signed CAs can form a cycle.
+  X509* current = &anchor;
   CertificatePtr held;
   for (int i = 0; i < kIssuersMax && X509_self_signed(current, 0) != 1; ++i) {
     X509* issuer = nullptr;
     if (X509_STORE_CTX_get1_issuer(&issuer, &store, current) != 1) return false;
     held.reset(issuer);
     current = issuer;
-    if (Refuse(*issuer, /*client=*/false) != X509_V_OK) return true;
+    if (IsListed(*issuer)) return true;
   }
   return false;
 }
 
-int Context::Refuse(X509& certificate, bool client) const {
-  for (const RevokedPtr& list : revoked_) {
-    if (IsRevoked(*list, certificate)) return X509_V_ERR_CERT_REVOKED;
+bool Context::Revokes(const SSL& connection) const {
+  STACK_OF(X509)* const chain = SSL_get0_verified_chain(&connection);
+  const int length = sk_X509_num(chain);
+  if (length <= 0 || (SSL_get_verify_mode(&connection) & SSL_VERIFY_PEER) == 0) return false;
+  for (int i = 0; i < length; ++i) {
+    if (IsListed(*sk_X509_value(chain, i))) return true;
   }
+  const std::unique_ptr<X509_STORE_CTX, Freed<X509_STORE_CTX_free>> store(X509_STORE_CTX_new());
+  const bool ready =
+      store != nullptr && X509_STORE_CTX_init(store.get(), SSL_CTX_get_cert_store(client_.get()),
+                                              nullptr, nullptr) == 1;
+  COPPICE_CHECK(ready, "memory for a connection");
+  const bool revoked = HasRevokedIssuer(*store, *sk_X509_value(chain, length - 1));
+  ERR_clear_error();
+  return revoked;
+}
+
+bool Context::IsListed(X509& certificate) const {
+  return std::ranges::any_of(revoked_,
+                             [&](const RevokedPtr& list) { return IsRevoked(*list, certificate); });
+}
+
+int Context::Refuse(X509& certificate, bool client) const {
+  if (IsListed(certificate)) return X509_V_ERR_CERT_REVOKED;
   const auto& names = options_.allowed_names;
   const auto& hosts = options_.allowed_hosts;
   if (!client || (names.empty() && hosts.empty())) return X509_V_OK;

@@ -21,6 +21,9 @@ class Context {
   SSL_CTX& client() const { return *client_; }
   bool reports_peer_name() const { return options_.reports_peer_name; }
   const std::vector<DatedFile>& dates() const { return dates_; }
+  // Whether a CRL lists the peer of `connection`, or one of its CAs. The connection has finished
+  // its handshake, and may belong to an earlier context.
+  bool Revokes(const SSL& connection) const;
 
  private:
   explicit Context(const Options& options);
@@ -32,6 +35,8 @@ class Context {
   void Keep(LoadedFile file);
   static int Check(int good, X509_STORE_CTX* store);
   bool IsRevokedAboveAnchor(X509_STORE_CTX& store) const;
+  bool HasRevokedIssuer(X509_STORE_CTX& store, X509& anchor) const;
+  bool IsListed(X509& certificate) const;
   int Refuse(X509& certificate, bool client) const;
 
   const Options options_;

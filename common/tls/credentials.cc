@@ -3,6 +3,7 @@
 #include <sys/stat.h>
 
 #include <algorithm>
+#include <atomic>
 #include <chrono>
 #include <ctime>
 #include <map>
@@ -39,7 +40,7 @@ Time SteadyNow() {
 }
 
 // The context of the files as they are now.
-class Credentials {
+class Credentials final : public CrlSource {
  public:
   Credentials(Options options, std::shared_ptr<const Context> context)
       : options_(std::move(options)), context_(std::move(context)), stamps_(Stamps()) {}
@@ -60,6 +61,24 @@ class Credentials {
     Look();
     return Findings();
   }
+
+  // Open connections look at the files too, because no new one may arrive.
+  std::uint64_t PollReloads() override {
+    const Time now = SteadyNow();
+    if (now >= poll_at_.load(std::memory_order_relaxed)) {
+      poll_at_.store(now + kSecond, std::memory_order_relaxed);
+      const std::unique_lock<std::mutex> lock(mutex_, std::try_to_lock);
+      if (lock.owns_lock()) Look();
+    }
+    return reloads_.load();
+  }
+
+  std::shared_ptr<const Context> Loaded() override {
+    const std::lock_guard<std::mutex> lock(mutex_);
+    return context_;
+  }
+
+  bool has_crl() const { return !options_.crl_file.empty(); }
 
  private:
   std::vector<Finding> Findings() const {
@@ -97,6 +116,7 @@ class Credentials {
     if (read.ok()) {
       retry_.OnSuccess();
       context_ = *std::move(read);
+      ++reloads_;
       COPPICE_LOG(kInfo, "tls: reloaded the changed certificate files");
     } else if (retry_.OnFailure(ended, ended - began, MessageOf(read.status()))) {
       COPPICE_LOG(kError, "tls: reload failed; still using the previous certificates and CRLs: {}",
@@ -105,7 +125,9 @@ class Credentials {
   }
 
   const Options options_;
-  std::mutex mutex_;
+  std::atomic<Time> poll_at_ = 0;
+  std::atomic<std::uint64_t> reloads_ = 0;
+  std::mutex mutex_;  // protects what follows
   std::shared_ptr<const Context> context_;
   std::vector<Stamp> stamps_;
   ReloadRetry retry_;
@@ -116,7 +138,8 @@ class Credentials {
 // FilterMaker is what MakeFilters returns. Its type leads from there back to the credentials.
 struct FilterMaker {
   std::unique_ptr<io::StreamFilter> operator()(const std::string& host) const {
-    return std::make_unique<Filter>(credentials->Current(), host);
+    return std::make_unique<Filter>(credentials->Current(), host,
+                                    credentials->has_crl() ? credentials : nullptr);
   }
   std::shared_ptr<Credentials> credentials;
 };

@@ -6,6 +6,7 @@
 
 #include <cstdio>
 
+#include "common/io/revocable.h"
 #include "common/io/settings_file.h"
 #include "common/tls/test_authority.h"
 
@@ -195,6 +196,62 @@ TEST(Tls, RevokingACaLocksOutEverythingBelowIt) {
   root.Certify("unrelated");
   server.crl_file = root.Revoke("unrelated");
   EXPECT_EQ(Ends(client, server).server_state, State::kOpen);
+}
+
+// The handshake of a further connection makes the server reload its files.
+TEST(Tls, AReloadedCrlEndsOnlyTheConnectionsThatItLists) {
+  TestAuthority authority;
+  const Options retired = authority.Certify("retired");
+  Options server = authority.Certify("server");
+  authority.Certify("unrelated");
+  server.crl_file = authority.Write("crl", Concatenate({authority.Revoke("unrelated")}));
+  const io::MakeStreamFilter make = *MakeFilters(server);
+  const auto connect = [&](const Options& client) {
+    return Ends((*MakeFilters(client))("localhost"), make(""));
+  };
+  const Ends reading = connect(retired);
+  Ends writing = connect(retired);
+  std::unique_ptr<io::StreamFilter> late = make("");
+  const Ends kept = connect(authority.Certify("kept"));
+  const std::string crl = Concatenate({server.crl_file, authority.Revoke("retired")});
+  for (const std::string& broken : {std::string(), crl.substr(0, crl.size() - 50)}) {
+    authority.Write("crl", broken);
+    make("");
+    EXPECT_FALSE(io::IsRevoked(reading.server.get()) || io::IsRevoked(kept.server.get()));
+  }
+  authority.Write("crl", crl);
+  make("");
+  std::string wire;
+  std::string answer;
+  EXPECT_FALSE(reading.server->Send("secret", wire));
+  EXPECT_EQ(wire, "");
+  ASSERT_TRUE(writing.client->Send("put", wire));
+  EXPECT_EQ(writing.server->Receive(wire, writing.heard_by_server, answer), State::kFailed);
+  EXPECT_EQ(writing.heard_by_server, "");
+  EXPECT_THAT(writing.server->failure(), HasSubstr("revoked"));
+  EXPECT_TRUE(kept.server->Send("secret", wire));
+  EXPECT_EQ(Ends((*MakeFilters(retired))("localhost"), std::move(late)).server_state,
+            State::kFailed)
+      << "it was accepted before the reload";
+}
+
+TEST(Tls, AReloadedCrlEndsConnectionsBelowARevokedCaInBothDirections) {
+  TestAuthority root("root");
+  TestAuthority upper("upper", &root);
+  TestAuthority lower("lower", &upper);
+  Options node = lower.Certify("node");
+  node.trusted_ca_file = root.Write("cas", Concatenate({root.file(), upper.file(), lower.file()}));
+  root.Certify("unrelated");
+  const std::string harmless = Concatenate({root.Revoke("unrelated")});
+  for (const std::string& crl : {root.Revoke("upper"), upper.Revoke("lower")}) {
+    node.crl_file = root.Write("crl", harmless);
+    const io::MakeStreamFilter make = *MakeFilters(node);
+    const Ends ends(make("localhost"), make(""));
+    ASSERT_EQ(ends.server_state, State::kOpen);
+    root.Write("crl", harmless + Concatenate({crl}));
+    make("");
+    EXPECT_TRUE(io::IsRevoked(ends.server.get()) && io::IsRevoked(ends.client.get())) << crl;
+  }
 }
 
 TEST(Tls, HostNamesMatchAsInGo) {

@@ -9,8 +9,11 @@
 #include <array>
 #include <climits>
 #include <cstring>
+#include <utility>
 
 #include "common/base/check.h"
+#include "common/base/log.h"
+#include "common/base/printable.h"
 
 namespace coppice::tls {
 namespace {
@@ -37,6 +40,7 @@ std::string AlertOf(std::string_view reason) {
 BIO_METHOD* Filter::Method() {
   static BIO_METHOD* const kMethod = [] {
     BIO_METHOD* const method = BIO_meth_new(BIO_get_new_index() | BIO_TYPE_SOURCE_SINK, "stream");
+    COPPICE_CHECK(method != nullptr, "memory for a connection");
     BIO_meth_set_read(method, ReadWire);
     BIO_meth_set_write(method, WriteWire);
     BIO_meth_set_ctrl(method, [](BIO*, int command, long, void*) -> long {
@@ -66,8 +70,9 @@ int Filter::WriteWire(BIO* bio, const char* bytes, int size) {
   return size;
 }
 
-Filter::Filter(std::shared_ptr<const Context> context, const std::string& host)
-    : context_(std::move(context)), server_(host.empty()) {
+Filter::Filter(std::shared_ptr<const Context> context, const std::string& host,
+               std::shared_ptr<CrlSource> crls)
+    : context_(std::move(context)), crls_(std::move(crls)), server_(host.empty()) {
   if (server_) return;  // a client that waits for its handshake costs no memory
   Create();
   SSL_set_connect_state(ssl_);
@@ -76,8 +81,8 @@ Filter::Filter(std::shared_ptr<const Context> context, const std::string& host)
 
 void Filter::Create() {
   ssl_ = SSL_new(server_ ? &context_->server() : &context_->client());
-  COPPICE_CHECK(ssl_ != nullptr, "memory for a connection");
   BIO* const bio = BIO_new(Method());
+  COPPICE_CHECK(ssl_ != nullptr && bio != nullptr, "memory for a connection");
   BIO_set_data(bio, this);
   BIO_set_init(bio, 1);
   SSL_set_bio(ssl_, bio, bio);
@@ -120,6 +125,7 @@ Filter::State Filter::Receive(std::string_view wire, std::string& plain, std::st
   out_ = &answer;
   ERR_clear_error();
   if (state_ == State::kHandshake) Shake();
+  FailIfRevoked();
   if (state_ == State::kOpen) Read(plain);
   in_ = {};
   out_ = nullptr;
@@ -180,7 +186,26 @@ void Filter::Fail() {
   }
 }
 
+bool Filter::IsRevoked() const {
+  if (crls_ == nullptr || state_ != State::kOpen || revoked_) return revoked_;
+  const std::uint64_t reloads = crls_->PollReloads();
+  if (std::exchange(checked_reloads_, reloads) == reloads) return false;
+  revoked_ = crls_->Loaded()->Revokes(*ssl_);
+  if (revoked_) {
+    COPPICE_LOG(kWarn, "tls: closing a connection of \"{}\": its certificate has been revoked",
+                Printable(CommonName(*SSL_get0_peer_certificate(ssl_))));
+  }
+  return revoked_;
+}
+
+void Filter::FailIfRevoked() {
+  if (!IsRevoked()) return;
+  state_ = State::kFailed;
+  failure_ = "shows a certificate that is refused: certificate revoked";
+}
+
 bool Filter::Send(std::string_view plain, std::string& wire) {
+  FailIfRevoked();
   out_ = &wire;
   ERR_clear_error();
   while (!plain.empty() && state_ == State::kOpen) {

@@ -32,10 +32,11 @@ bool AddExtension(X509& certificate, int kind, const std::string& value) {
 
 bool Fill(X509& certificate, const Wanted& wanted, EVP_PKEY& key, const Pair* authority) {
   std::array<unsigned char, 8> serial{};
-  RAND_bytes(serial.data(), serial.size());
+  if (RAND_bytes(serial.data(), serial.size()) != 1) return false;
   serial[0] &= 0x7f;
   const std::unique_ptr<BIGNUM, Freed<BN_free>> number(
       BN_bin2bn(serial.data(), serial.size(), nullptr));
+  if (number == nullptr) return false;
   X509_set_version(&certificate, 2);
   BN_to_ASN1_INTEGER(number.get(), X509_get_serialNumber(&certificate));
   const long end = wanted.days * kDaySeconds;
@@ -62,7 +63,10 @@ bool Fill(X509& certificate, const Wanted& wanted, EVP_PKEY& key, const Pair* au
 
 StatusOr<Pair> MakePair(const Wanted& wanted, const Pair* authority) {
   Pair made{CertificatePtr(X509_new()), KeyPtr(EVP_EC_gen("P-256"))};
-  if (made.key != nullptr && Fill(*made.certificate, wanted, *made.key, authority)) return made;
+  if (made.certificate != nullptr && made.key != nullptr &&
+      Fill(*made.certificate, wanted, *made.key, authority)) {
+    return made;
+  }
   return MakeStatus(StatusCode::kInternal, "cannot generate a certificate: " + LastError());
 }
 

@@ -8,6 +8,7 @@
 
 #include "absl/strings/match.h"
 #include "absl/strings/str_split.h"
+#include "common/base/check.h"
 #include "common/base/pem_text.h"
 #include "common/io/settings_file.h"
 
@@ -21,7 +22,9 @@ Status InvalidFile(const std::string& path, std::string_view what) {
 
 // The result borrows `bytes`.
 std::unique_ptr<BIO, Freed<BIO_free_all>> MemoryBio(const std::string& bytes) {
-  return {BIO_new_mem_buf(bytes.data(), static_cast<int>(bytes.size())), {}};
+  BIO* const bio = BIO_new_mem_buf(bytes.data(), static_cast<int>(bytes.size()));
+  COPPICE_CHECK(bio != nullptr, "memory for reading a file");
+  return {bio, {}};
 }
 
 int NoPassphrase(char* /*out*/, int /*size*/, int /*writing*/, void* /*data*/) {

@@ -12,7 +12,6 @@
 #include "common/api/errors.h"
 #include "common/api/hash_request.h"
 #include "common/base/coding.h"
-#include "common/base/log.h"
 #include "etcd/rpc.pb.h"
 
 namespace coppice::proxy {
@@ -182,23 +181,30 @@ class MemberCall final : public std::enable_shared_from_this<MemberCall> {
         failed.push_back(fmt::format("{}: {}", label, MessageOf(answer.status)));
     }
     if (failed.empty()) return Succeed({});
-    // Not Unavailable: etcd's client would retry until its deadline, and report only that.
+    FailInPart("defragmented", asked_, failed, "defragment");
+  }
+
+  // Not Unavailable: etcd's client would retry until its deadline, and report only that.
+  void FailInPart(std::string_view done, std::size_t voters, const std::vector<std::string>& failed,
+                  std::string_view verb) {
     client_->Fail(MakeStatus(
         StatusCode::kFailedPrecondition,
-        fmt::format(
-            "coppice-proxy: defragmented {} of {} voters; {}. Retry, or defragment the rest "
-            "at their own client URLs",
-            asked_ - failed.size(), asked_, fmt::join(failed, "; "))));
+        fmt::format("coppice-proxy: {} {} of {} voters; {}. Retry, or {} the rest at their own "
+                    "client URLs",
+                    done, voters - failed.size(), voters, fmt::join(failed, "; "), verb)));
   }
 
   void FinishHash() {
     std::vector<std::string> different;
+    std::vector<std::string> missing;
     for (const auto& [label, answer] : answers_) {
+      if (api::IsAuthRefusal(answer.status)) return client_->Fail(answer.status);
       etcdserverpb::HashKVResponse other;
       if (!answer.status.ok() || !other.ParseFromString(answer.bytes) ||
           other.compact_revision() != hash_.compact_revision()) {
-        COPPICE_LOG(kInfo, "the hash of voter {} was not compared: {}", label,
-                    answer.status.ok() ? "its compact revision differs" : MessageOf(answer.status));
+        missing.push_back(fmt::format(
+            "{}: {}", label,
+            answer.status.ok() ? "its compact revision differs" : MessageOf(answer.status)));
       } else if (other.hash() != hash_.hash()) {
         different.push_back(fmt::format("{} has {}", label, other.hash()));
       }
@@ -212,6 +218,7 @@ class MemberCall final : public std::enable_shared_from_this<MemberCall> {
               hash_.hash_revision(), served_.by.value(), hash_.hash(),
               fmt::join(different, ", "))));
     }
+    if (!missing.empty()) return FailInPart("compared the hashes of", asked_ + 1, missing, "hash");
     if (request_.method == api::Method::kHashKv) return Succeed(hash_.SerializeAsString());
     etcdserverpb::HashResponse response;
     *response.mutable_header() = hash_.header();

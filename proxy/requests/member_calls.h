@@ -10,7 +10,7 @@
 // URL of every voter (member_list.h) and cannot tell which one is meant, so it answers for all:
 //
 //   Defragment    runs on every voter, and fails with the names of those that did not do it.
-//   HashKV, Hash  return the leader's hash, and fail if a voter that answers has another one.
+//   HashKV, Hash  return the leader's hash, and fail unless every other voter has the same.
 //   Status        is the leader's, with an error for each voter that the proxy cannot reach.
 //
 // Pure. Thread: one loop's.

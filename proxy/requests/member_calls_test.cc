@@ -106,12 +106,18 @@ TEST_F(MemberCallsTest, AFollowerWithAnotherHashIsNamed) {
   }
 }
 
-TEST_F(MemberCallsTest, VotersThatCannotBeComparedDoNotFailAHash) {
+TEST_F(MemberCallsTest, AHashNamesTheVotersThatCannotBeCompared) {
+  EXPECT_EQ(Call(api::Method::kHashKv).status, OkStatus());
   down = 2;
   different = compacted_less = 3;
-  etcdserverpb::HashKVResponse response;
-  ASSERT_TRUE(response.ParseFromString(Call(api::Method::kHashKv).body));
-  EXPECT_EQ(response.hash(), 777U);
+  for (const auto method : {api::Method::kHash, api::Method::kHashKv}) {
+    const Status status = Call(method).status;
+    EXPECT_EQ(status.code(), StatusCode::kFailedPrecondition);
+    EXPECT_THAT(status.ToString(),
+                testing::HasSubstr("1 of 3 voters; v2 (2): down; v3 (3): its compact revision"));
+  }
+  compacted_less = 0;
+  EXPECT_EQ(Call(api::Method::kHashKv).status.code(), StatusCode::kDataLoss);
 }
 
 TEST_F(MemberCallsTest, TheLeadersErrorIsPassedOn) {

@@ -204,6 +204,8 @@ Status Check(VoterOptions& options, const Raw& raw) {
   if (options.listen_peer_urls.empty()) options.listen_peer_urls = {{"localhost", 2380}};
   options.initial_urls_given = !raw.initial_cluster.empty() || !options.advertise_peer_urls.empty();
   if (options.advertise_peer_urls.empty()) options.advertise_peer_urls = options.listen_peer_urls;
+  for (const api::Url& url : options.advertise_peer_urls)
+    options.flags.http_access.AddOwnName(url.host);
   io::PosixDisk disk;
   COPPICE_RETURN_IF_ERROR(ApplyInitialFlags(raw.initial_cluster, disk, options));
   return CheckOtherVoters(options);

@@ -4,6 +4,7 @@
 #include <openssl/evp.h>
 #include <openssl/hmac.h>
 
+#include "common/base/check.h"
 #include "common/base/coding.h"
 #include "control.pb.h"
 
@@ -92,8 +93,10 @@ std::string MakeProof(std::string_view secret, bool acceptor, std::uint64_t dial
   PutLe(text, acceptor_nonce);
   unsigned char digest[EVP_MAX_MD_SIZE];
   unsigned int size = 0;
-  HMAC(EVP_sha256(), secret.data(), static_cast<int>(secret.size()),
-       reinterpret_cast<const unsigned char*>(text.data()), text.size(), digest, &size);
+  const unsigned char* const done =
+      HMAC(EVP_sha256(), secret.data(), static_cast<int>(secret.size()),
+           reinterpret_cast<const unsigned char*>(text.data()), text.size(), digest, &size);
+  COPPICE_CHECK(done != nullptr, "OpenSSL provides HMAC-SHA256 for the peer secret");
   return {reinterpret_cast<const char*>(digest), size};
 }
 

@@ -4,6 +4,7 @@
 
 #include <algorithm>
 
+#include "common/base/check.h"
 #include "common/base/coding.h"
 
 namespace coppice::process {
@@ -11,7 +12,9 @@ namespace {
 
 std::uint64_t FirstEightOfSha1(std::string_view text) {
   unsigned char digest[SHA_DIGEST_LENGTH];
-  SHA1(reinterpret_cast<const unsigned char*>(text.data()), text.size(), digest);
+  const unsigned char* const done =
+      SHA1(reinterpret_cast<const unsigned char*>(text.data()), text.size(), digest);
+  COPPICE_CHECK(done != nullptr, "OpenSSL provides SHA-1");
   return GetBe64(reinterpret_cast<const char*>(digest));
 }
 

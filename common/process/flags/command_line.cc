@@ -20,6 +20,8 @@
 #include "common/process/flags/environment.h"
 #include "common/process/flags/flag_values.h"
 #include "common/process/flags/ignored_settings.h"
+#include "common/process/flags/shared_flags.h"
+#include "common/tls/library_check.h"
 
 namespace coppice::process {
 namespace {
@@ -249,7 +251,7 @@ void CommandLine::ExcludeFromEnvironment(std::string_view flag) {
 // itself.
 void CommandLine::UseConfigFile() {
   Parsed(kConfigFileFlag, "FILE",
-         "YAML file with flag names as keys, in place of other flags and environment variables",
+         "YAML file with flag names as keys, in place of the flags and variables that etcd has",
          [](const std::string&) { return "a file cannot include another; merge the two"; });
   Switch(kCheckConfigFlag, only_checks_,
          "Validate the flags and the files that they name, print the settings, and exit");
@@ -339,30 +341,27 @@ void CommandLine::DropUnusable(std::vector<Setting>& settings, IgnoredSettings& 
   });
 }
 
-// If `settings` name a configuration file, replaces them with that file's.
+// If `settings` name a configuration file, that file's settings replace those that etcd has.
 Status CommandLine::SubstituteConfigFile(std::vector<Setting>& settings, IgnoredSettings& ignored) {
   std::string path;
-  std::vector<Setting> others;
+  std::vector<Setting> replaced;
   std::vector<Setting> kept;
   for (const Setting& setting : settings) {
     if (setting.flag != kConfigFileFlag) {
-      (setting.flag == kCheckConfigFlag ? kept : others).push_back(setting);
+      const bool of_etcd =
+          Find(setting.flag)->kind == Kind::kFallback || IsSharedWithEtcd(setting.flag);
+      (of_etcd ? replaced : kept).push_back(setting);
     } else if (!setting.value.empty()) {
       path = setting.value;
     }
   }
   if (path.empty()) return OkStatus();
-  ignored.BesideFile(others, path);
-  StatusOr<std::vector<Setting>> read = ReadConfigFile(path, warnings_);
+  ignored.BesideFile(replaced, path);
+  StatusOr<std::vector<Setting>> read = ReadConfigFile(path);
   if (!read.ok()) return Annotate(read.status(), kConfigFileFlag);
   settings = *std::move(read);
   DropUnusable(settings, ignored);
-  // A supervisor would take the check's exit for a clean stop.
-  if (!LastValueOf(settings, kCheckConfigFlag).empty()) {
-    return MakeStatus(StatusCode::kInvalidArgument,
-                      path + " has check-config; give that flag on the command line instead");
-  }
-  settings.insert(settings.end(), kept.begin(), kept.end());
+  settings.insert(settings.begin(), kept.begin(), kept.end());
   return OkStatus();
 }
 
@@ -445,6 +444,7 @@ std::optional<int> CommandLine::Parse(int argc, const char* const* argv) {
   if (!read.ok()) return FlagError(read);
   settings_ = Resolve(std::move(settings), ignored);
   if (const Status safe = ignored.Check(settings_); !safe.ok()) return FlagError(safe);
+  if (const Status usable = tls::CheckLibrary(); !usable.ok()) return FlagError(usable);
   const std::string error = Apply(settings_);
   if (!error.empty()) return usage_error(error);
   return std::nullopt;

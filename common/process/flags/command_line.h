@@ -93,8 +93,8 @@ class CommandLine {
   void UseEnvironment(std::vector<std::string> prefixes) { prefixes_ = std::move(prefixes); }
   // A variable for `flag`, which is already registered, then has no effect.
   void ExcludeFromEnvironment(std::string_view flag);
-  // Adds --config-file and --check-config. As in etcd, the file replaces all other flags and the
-  // environment.
+  // Adds --config-file and --check-config. As in etcd, the file replaces the arguments and
+  // variables of etcd's flags. The others apply beside it, and must not contradict it.
   void UseConfigFile();
 
   // Empty: go on. Otherwise the program's exit code: 0 after --help or --version, 2 after one line

@@ -139,13 +139,43 @@ TEST(CommandLine, ByteOrderMarkInASecretIsKeptAndReported) {
   EXPECT_THAT(program.line.warnings(), ElementsAre(HasSubstr("byte order mark")));
 }
 
-TEST(ConfigFile, ReplacesOtherFlags) {
+TEST(ConfigFile, ReplacesEtcdsFlags) {
   TestProgram program;
   std::vector<api::Url> upstream;
   program.line.Urls("--upstream", upstream, "");
-  ASSERT_EQ(program.ParseFile("upstream: ['http://a:1', 'http://b:1']", {"--threads=many"}), "");
+  ASSERT_EQ(program.ParseFile("upstream: ['http://a:1', 'http://b:1']", {"--max-txn-ops=many"}),
+            "");
   EXPECT_EQ(upstream.size(), 2U);
-  EXPECT_THAT(program.line.warnings(), ElementsAre(HasSubstr("--threads")));
+  EXPECT_THAT(program.line.warnings(), ElementsAre(HasSubstr("--max-txn-ops")));
+}
+
+TEST(ConfigFile, FlagsThatEtcdLacksApplyBesideIt) {
+  TestProgram program;
+  setenv("LINETEST_ZONE", "east", 1);
+  EXPECT_EQ(program.ParseFile("shutdown-delay: 2s", {"--threads=3", "--shutdown-delay=2000ms"}),
+            "");
+  unsetenv("LINETEST_ZONE");
+  EXPECT_EQ(program.flags.zone, "east");
+  EXPECT_EQ(program.flags.threads, 3);
+  EXPECT_EQ(program.flags.shutdown_delay, 2 * kSecond);
+  EXPECT_THAT(program.line.warnings(), ElementsAre());
+}
+
+TEST(ConfigFile, AFlagThatEtcdLacksMustNotContradictIt) {
+  setenv("LINETEST_ZONE", "east", 1);
+  EXPECT_THAT(TestProgram().ParseFile("zone: west"), HasSubstr("LINETEST_ZONE and zone ("));
+  EXPECT_THAT(TestProgram().ParseFile("zone: east", {"--zone=west"}),
+              HasSubstr("different values"));
+  EXPECT_EQ(TestProgram().ParseFile("zone: west", {"--zone=west"}), "");
+  unsetenv("LINETEST_ZONE");
+}
+
+TEST(ConfigFile, OneThatSetsNothingIsRefused) {
+  for (const char* yaml : {"", "\n", "\xef\xbb\xbf\r\n", "# name: a\n", "---\n", "{}",
+                           "name:\nclient-transport-security: {cert-file: ''}\n"}) {
+    EXPECT_THAT(TestProgram().ParseFile(yaml, {"--check-config"}), HasSubstr("has no settings"))
+        << yaml;
+  }
 }
 
 TEST(ConfigFile, OwnKeysOverrideMergedOnes) {
@@ -186,8 +216,7 @@ TEST(ConfigFile, AcceptsCommonSpellings) {
 }
 
 TEST(ConfigFile, IgnoredContentProducesAWarning) {
-  const std::pair<const char*, const char*> cases[] = {{"# name: a\n", "is empty"},
-                                                       {"extra: {a: [b]}\n", "extra"},
+  const std::pair<const char*, const char*> cases[] = {{"extra: {a: [b]}\n", "extra"},
                                                        {"version: 3\n", "version"},
                                                        {"name: a\nname: b\n", "overrides"}};
   for (const auto& [yaml, warning] : cases) {

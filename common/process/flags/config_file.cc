@@ -73,6 +73,7 @@ class ConfigReader {
       if (std::ranges::any_of(read_, same)) continue;
       settings_[index].concerns_access |= HasAccessKeys(mapping);
     }
+    COPPICE_RETURN_IF_ERROR(CheckContents());
     return std::move(settings_);
   }
 
@@ -88,6 +89,21 @@ class ConfigReader {
   Status ErrorAt(const YAML::Node& node, std::string_view what) const {
     return MakeStatus(StatusCode::kInvalidArgument,
                       fmt::format("{}:{}: {}", path_, node.Mark().line + 1, what));
+  }
+
+  Status CheckContents() const {
+    // A failed template or a full disk leaves such a file. The defaults have no TLS, and another
+    // data directory.
+    if (std::ranges::all_of(settings_, &Setting::unset)) {
+      return MakeStatus(StatusCode::kInvalidArgument,
+                        path_ +
+                            " has no settings; restore its contents, or start without "
+                            "--config-file to use the defaults");
+    }
+    // A supervisor would take the check's exit for a clean stop.
+    if (LastValueOf(settings_, kCheckConfigFlag).empty()) return OkStatus();
+    return MakeStatus(StatusCode::kInvalidArgument,
+                      path_ + " has check-config; give that flag on the command line instead");
   }
 
   // yaml-cpp does not implement merge keys (https://yaml.org/type/merge.html). A mapping's own
@@ -213,8 +229,7 @@ std::string YamlKeyOf(std::string_view flag, bool in_section) {
   return std::string(flag.substr(flag.starts_with(kPeer) ? kPeer.size() : 2));
 }
 
-StatusOr<std::vector<Setting>> ReadConfigFile(const std::string& path,
-                                              std::vector<std::string>& warnings) {
+StatusOr<std::vector<Setting>> ReadConfigFile(const std::string& path) {
   COPPICE_ASSIGN_OR_RETURN(std::string text, io::ReadSettingsFile(path));
   if (text.find('\n') == std::string::npos) std::replace(text.begin(), text.end(), '\r', '\n');
   // yaml-cpp lets an unclosed quote swallow the rest of a file that ends with a newline.
@@ -226,7 +241,6 @@ StatusOr<std::vector<Setting>> ReadConfigFile(const std::string& path,
   }
   try {
     const YAML::Node root = YAML::Load(text);
-    if (root.IsNull()) warnings.push_back(path + " is empty; all settings have their defaults");
     if (const int line = SecondDocumentLine(text); line != 0) {
       return MakeStatus(
           StatusCode::kInvalidArgument,

@@ -35,10 +35,8 @@ std::string LastValueOf(const std::vector<Setting>& settings, std::string_view f
 std::string YamlKeyOf(std::string_view flag, bool in_section);
 
 // Reads a configuration file in etcd's format: YAML or JSON whose keys are flag names, with
-// sections such as client-transport-security. Lists become comma-separated values. Appends to
-// `warnings` if the file is empty. InvalidArgument gives the path and, for a syntax error, the
-// line.
-StatusOr<std::vector<Setting>> ReadConfigFile(const std::string& path,
-                                              std::vector<std::string>& warnings);
+// sections such as client-transport-security. Lists become comma-separated values. InvalidArgument
+// gives the path and, for a syntax error, the line. A file that sets nothing is an error too.
+StatusOr<std::vector<Setting>> ReadConfigFile(const std::string& path);
 
 }  // namespace coppice::process

@@ -48,6 +48,9 @@ IgnoredSettings::IgnoredSettings(std::vector<std::string> flags, std::vector<std
 
 std::string_view IgnoredSettings::MeantFlag(const Setting& setting) const {
   const std::string_view near = FindNearMiss(setting.flag, names_);
+  if (setting.source == Setting::Source::kVariable && DiffersByARealWord(setting.flag, near)) {
+    return {};
+  }
   if (IsEtcdVariable(setting)) return near == kNamespaceFlag ? "" : near;
   if (!near.empty()) return near;
   // A name that does not mention peers is more likely meant for clients.
@@ -106,6 +109,12 @@ void IgnoredSettings::MayBeEmpty(const Setting& setting) {
 
 void IgnoredSettings::Overridden(const Setting& earlier, const Setting& later) {
   if (earlier.value == later.value) return;
+  if (earlier.source != Setting::Source::kFile && later.source == Setting::Source::kFile) {
+    if (SameFlagValue(earlier.value, later.value)) return;
+    objections_.push_back({fmt::format("{} and {} have different values; remove one of them",
+                                       earlier.origin, later.origin)});
+    return;
+  }
   const bool repeated = earlier.origin == later.origin;
   if (!repeated) {
     warnings_.push_back(

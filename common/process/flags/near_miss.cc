@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <cstddef>
+#include <utility>
 #include <vector>
 
 #include "absl/strings/ascii.h"
@@ -59,6 +60,21 @@ std::string_view FindNearMiss(std::string_view given, std::span<const std::strin
     }
   }
   return {};
+}
+
+bool DiffersByARealWord(std::string_view given, std::string_view name) {
+  // These are pairs because --trusted-crt-file, for one, does mean --trusted-ca-file.
+  static constexpr std::pair<std::string_view, std::string_view> kLookalikes[] = {
+      {"auth", "auto"}, {"ca", "crl"},  {"cert", "crl"},  {"cores", "cors"},
+      {"crt", "crl"},   {"csr", "crl"}, {"path", "auth"}, {"url", "crl"}};
+  const NameWords known = WordsOfName(name);
+  return std::ranges::any_of(kLookalikes, [&](const auto& pair) {
+    NameWords words = WordsOfName(given);
+    const auto found = std::ranges::find(words, pair.first);
+    if (found == words.end()) return false;
+    *found = pair.second;
+    return words == known;
+  });
 }
 
 bool HasTheWordsOf(std::string_view given, std::string_view name) {

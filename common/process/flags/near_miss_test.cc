@@ -27,6 +27,13 @@ TEST(NearMiss, TheClosestNameWins) {
   EXPECT_EQ(FindNearMiss("peer-crl-fil", names), "--peer-crl-file");
 }
 
+TEST(NearMiss, ARealWordIsNoSlip) {
+  EXPECT_TRUE(DiffersByARealWord("--client-ca-file", "--client-crl-file"));
+  EXPECT_TRUE(DiffersByARealWord("--client-cert-path", "--client-cert-auth"));
+  EXPECT_FALSE(DiffersByARealWord("--client-ca-flie", "--client-crl-file"));
+  EXPECT_FALSE(DiffersByARealWord("--trusted-crt-file", "--trusted-ca-file"));
+}
+
 TEST(NearMiss, WordsMayBeMissingOrOneAdded) {
   for (const char* given : {"--trusted-ca", "--trusted_file", "--client-trusted-ca-file"}) {
     EXPECT_TRUE(HasTheWordsOf(given, "--trusted-ca-file")) << given;

@@ -1,5 +1,6 @@
 #include "common/rpc/http/access.h"
 
+#include <arpa/inet.h>
 #include <fmt/format.h>
 
 #include <algorithm>
@@ -47,6 +48,12 @@ bool IsLoopbackOrigin(std::string_view origin) {
   if (!origin.starts_with("http://") && !origin.starts_with("https://")) return false;
   const std::string host = CanonicalHost(origin.substr(origin.find("://") + 3));
   return host == "localhost" || host == "127.0.0.1" || host == "::1";
+}
+
+bool IsIpLiteral(const std::string& host) {
+  in6_addr address{};
+  return inet_pton(AF_INET, host.c_str(), &address) == 1 ||
+         inet_pton(AF_INET6, host.c_str(), &address) == 1;
 }
 
 bool IsOwnOrigin(std::string_view origin, std::string_view host, bool encrypted) {
@@ -98,6 +105,23 @@ bool HttpAccess::AllowsOrigin(std::string_view origin, std::string_view host,
     return any_origin_ || IsLoopbackOrigin(origin) || IsOwnOrigin(origin, host, encrypted);
   }
   return std::find(origins_.begin(), origins_.end(), CanonicalOrigin(origin)) != origins_.end();
+}
+
+void HttpAccess::AddOwnName(std::string_view host) {
+  std::string name = CanonicalHost(host);
+  if (!IsIpLiteral(name)) own_names_.push_back(std::move(name));
+}
+
+bool HttpAccess::MayBeRebound(std::string_view origin, std::string_view host) const {
+  if (any_origin_ || origin.empty()) return false;
+  // A page can hide its origin from its own server, by its referrer policy.
+  if (origin != "null" && !IsOwnOrigin(origin, host, /*encrypted=*/false)) return false;
+  // Without CORS headers, an https:// page can read only through a proxy that has its certificate.
+  if (metrics_port && origin.starts_with("https://")) return false;
+  const std::string name = CanonicalHost(host);
+  return name != "localhost" && !IsIpLiteral(name) && std::ranges::count(own_names_, name) == 0 &&
+         std::ranges::count(hosts_, name) == 0 &&
+         std::ranges::count(origins_, CanonicalOrigin(origin)) == 0;
 }
 
 bool HttpAccess::AllowsHost(std::string_view host) const {

@@ -64,6 +64,27 @@ bool CheckAccess(const HttpAccess& access, const MetadataKeys& keys, const Route
   return true;
 }
 
+// TLS defeats DNS rebinding, and with authentication the page has no credentials. Returns false if
+// the request is refused.
+bool CheckRebinding(const ServerOptions& options, const RouteInput& input, HttpRoute& route) {
+  if (input.encrypted || !options.http_access->MayBeRebound(input.origin, input.host) ||
+      (options.auth_enabled && options.auth_enabled())) {
+    return true;
+  }
+  RefuseRoute(403,
+              fmt::format("origin {} is not allowed, because its name is in none of this node's "
+                          "URLs: use an IP address, or add the origin to --cors or the name to "
+                          "--host-whitelist\n",
+                          QuoteHeader(input.origin)),
+              route);
+  if (options.http_access->metrics_port && options.transcoder != nullptr) {
+    // The status page shows only errors in JSON.
+    const Status status = MakeStatus(StatusCode::kPermissionDenied, route.response.body);
+    route.response = {403, "application/json", options.transcoder->ErrorText(status, false)};
+  }
+  return false;
+}
+
 // The status page may load only from its own origin, run no inline script and be in no frame.
 void AddStatusPageHeaders(HttpRoute& route) {
   route.headers.emplace_back(
@@ -105,7 +126,9 @@ HttpRoute RouteRequest(const ServerOptions& options, const RouteInput& input) {
   HttpRoute route;
   route.path = input.target.substr(0, input.target.find('?'));
   route.query = input.target.substr(std::min(route.path.size() + 1, input.target.size()));
-  if (options.http_access.has_value()) {
+  if (options.http_access && !CheckRebinding(options, input, route)) return route;
+  const bool client_port = options.http_access && !options.http_access->metrics_port;
+  if (client_port) {
     if (!CheckAccess(*options.http_access, options.keys, input, route) || input.method == "OPTIONS")
       return route;
   }
@@ -113,12 +136,13 @@ HttpRoute RouteRequest(const ServerOptions& options, const RouteInput& input) {
   Transcoder* const transcoder = options.transcoder;
   if (NeedsRedirect(route.path)) {
     RedirectRoute(route);
-  } else if (options.http_access && !options.http_access->serves_gateway && transcoder != nullptr &&
+  } else if (client_port && !options.http_access->serves_gateway && transcoder != nullptr &&
              (input.method == "POST" || !transcoder->MethodOf(route.path).empty())) {
     RefuseRoute(404, "404 page not found: this node runs with --enable-grpc-gateway=false\n",
                 route);
-  } else if (input.has_common_name && options.auth_enabled && options.auth_enabled() &&
-             transcoder != nullptr && !transcoder->MethodOf(route.path).empty()) {
+  } else if (client_port && input.has_common_name && options.auth_enabled &&
+             options.auth_enabled() && transcoder != nullptr &&
+             !transcoder->MethodOf(route.path).empty()) {
     RefuseRoute(400,
                 "CommonName of client sending a request against gateway will be ignored and not "
                 "used as expected\n",
@@ -126,7 +150,9 @@ HttpRoute RouteRequest(const ServerOptions& options, const RouteInput& input) {
   } else if (transcoder != nullptr && input.method == "POST") {
     route.kind = HttpRoute::Kind::kCall;
   } else if (transcoder != nullptr && !transcoder->MethodOf(route.path).empty()) {
-    if (input.websocket && input.method == "GET") {
+    // Any web page may read from a WebSocket, and a metrics port has no list of origins.
+    const bool upgrades = client_port || !options.http_access;
+    if (upgrades && input.websocket && input.method == "GET") {
       route.kind = HttpRoute::Kind::kWebSocket;
       return route;
     }

@@ -90,6 +90,52 @@ struct Routing : testing::Test {
   RouteInput input = {"POST", "/v3/Unary", "db.test", "http://localhost"};
 };
 
+TEST_F(Routing, WithoutTlsOrAuthenticationOnlyKnownNamesAreTheNodesOwn) {
+  const auto refused = [this](const std::string& host, const std::string& scheme = "http://") {
+    const std::string origin = scheme + host;
+    const RouteInput page = {"POST", "/v3/Unary", host, origin, input.encrypted};
+    return RouteRequest(options, page).response.status == 403;
+  };
+  options.http_access->AddOwnName("DB.test");
+  for (const bool metrics_port : {false, true}) {
+    options.http_access->metrics_port = metrics_port;
+    for (const char* host : {"db.test:1", "localhost:2", "10.0.0.1:3", "[fd00::1]:4"}) {
+      EXPECT_FALSE(refused(host)) << host;
+    }
+    for (const char* host : {"other.test", "db.test.other.test:1", "10.0.0.1.other.test"}) {
+      EXPECT_TRUE(refused(host)) << host;
+    }
+    EXPECT_EQ(refused("other.test", "https://"), !metrics_port);
+  }
+  options.http_access->metrics_port = false;
+  input.encrypted = true;
+  EXPECT_FALSE(refused("other.test", "https://"));
+  input.encrypted = false;
+  options.auth_enabled = [] { return true; };
+  EXPECT_FALSE(refused("other.test"));
+  options.auth_enabled = nullptr;
+  ASSERT_TRUE(options.http_access->SetHosts("listed.test,other.test").ok());
+  EXPECT_FALSE(refused("listed.test:1"));
+  ASSERT_TRUE(options.http_access->SetHosts("*").ok());
+  EXPECT_TRUE(refused("other.test"));
+  for (const char* list : {"http://other.test", "*"}) {
+    ASSERT_TRUE(options.http_access->SetOrigins(list).ok());
+    EXPECT_FALSE(refused("other.test")) << list;
+  }
+}
+
+TEST_F(Routing, AMetricsPortOpensNoWebSocketAndDistrustsAHiddenOrigin) {
+  options.http_access->metrics_port = true;
+  input.origin = "null";
+  EXPECT_EQ(Route().response.status, 403);
+  input = {.method = "GET",
+           .target = "/v3/Unary",
+           .host = "10.0.0.1",
+           .origin = "https://ui.test",
+           .websocket = true};
+  EXPECT_EQ(Route().response.status, 405);
+}
+
 TEST_F(Routing, OnlyListedOriginsAndClientsWithoutOneAreServed) {
   input.origin = "https://ui.test";
   EXPECT_EQ(Route().response.status, 403);

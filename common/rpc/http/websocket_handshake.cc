@@ -8,6 +8,7 @@
 #include "absl/strings/escaping.h"
 #include "absl/strings/str_split.h"
 #include "absl/strings/strip.h"
+#include "common/base/check.h"
 
 namespace coppice::rpc {
 namespace {
@@ -15,7 +16,9 @@ namespace {
 std::string WebSocketAcceptValue(std::string_view key) {
   const std::string input = std::string(key) + "258EAFA5-E914-47DA-95CA-C5AB0DC85B11";
   unsigned char digest[SHA_DIGEST_LENGTH] = {};
-  SHA1(reinterpret_cast<const unsigned char*>(input.data()), input.size(), digest);
+  const unsigned char* const done =
+      SHA1(reinterpret_cast<const unsigned char*>(input.data()), input.size(), digest);
+  COPPICE_CHECK(done != nullptr, "OpenSSL provides SHA-1");
   return absl::Base64Escape({reinterpret_cast<const char*>(digest), sizeof(digest)});
 }
 

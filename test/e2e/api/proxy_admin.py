@@ -70,7 +70,8 @@ def voter_down(cluster, proxy):
     said = etcdctl.fails(proxy, "defrag")
     assert f"defragmented 2 of 3 voters; {name} (" in said and "unreachable" in said, said
     assert f"member {name} (" in call(proxy, "Status")["errors"][0]
-    assert "hash" in call(proxy, "HashKV")
+    said = etcdctl.fails(proxy, "endpoint", "hashkv")
+    assert f"compared the hashes of 2 of 3 voters; {name} (" in said, said
     cluster.start(name)
     cluster.wait_ready([name], 20)
 

@@ -24,6 +24,15 @@ def etcdctl_get(endpoints):
     return etcdctl.run(endpoints, "--command-timeout=5s", *tls, "get", "k")
 
 
+def listeners_count_against_the_limit_of_files(nodes):
+    metrics, sockets = url(), ",".join(f"unix://s{i}?namespace=/{i}/" for i in range(100))
+    nodes.launch("p", ["prlimit", "--nofile=512", os.path.join(harness.BIN_DIR, "coppice-proxy"),
+                       f"--upstream={url()}", f"--listen-client-urls={sockets}", f"--listen-metrics-urls={metrics}"])
+    found = harness.eventually(
+        lambda: re.search(rb"^coppice_client_connections_max (\d+)", request(metrics, "/metrics")[1], re.M), PATIENCE_S)
+    assert int(found[1]) == 512 - 64 - 101, found[0]
+
+
 def probes_answer_while_nodes_wait(nodes):
     peers, metrics = [url(), url()], url()
     cluster = f"a={peers[0]},b={peers[1]}"
@@ -189,7 +198,8 @@ def main():
     names = isolate()
     results = harness.Results()
     results.each((probes_answer_while_nodes_wait, all_tiers_use_unix_sockets,
-                  one_port_has_both_schemes_and_another_only_http, all_tiers_get_past_a_hung_first_url), through=run)
+                  one_port_has_both_schemes_and_another_only_http, all_tiers_get_past_a_hung_first_url,
+                  listeners_count_against_the_limit_of_files), through=run)
     for case in (wildcards_take_both_ip_versions, a_silent_name_delays_neither_dials_nor_exits,
                  a_silent_collector_name_delays_neither_requests_nor_exits,
                  srv_records_count_at_the_first_start_only, learners_and_proxies_wait_for_srv_records,

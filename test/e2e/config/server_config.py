@@ -102,11 +102,10 @@ REFUSED = {
         (Config(env={"COPPICE_PEER_SECRET_FILE": ""}), "COPPICE_PEER_SECRET_FILE is empty"),
         (Config("--listen-client-urls=URL?namespace="), "namespace is empty")],
     "settings beside a file": [
-        (Config("--namespace=/a/", file="", roles=PROXY), "--namespace restricts access"),
-        (Config("--namespace=/a/", file="namespace: /", roles=PROXY), "move it into node.yml"),
+        (Config("--namespace=/a/", file="namespace: /", roles=PROXY), "have different values"),
+        (Config(env={"COPPICE_ARCHIVE": "a"}, file="archive: b", roles=("learner",)), "COPPICE_ARCHIVE and archive"),
         (Config("--listen-client-urls=URL?namespace=/a/", file=""), "--listen-client-urls restricts access"),
         (Config("--enable-grpc-gateway=false", file=""), "move it into node.yml"),
-        (Config(env={"COPPICE_PEER_SECRET_FILE": "secret"}, file=""), "COPPICE_PEER_SECRET_FILE restricts access"),
         (Config(env={"ETCD_CLIENT_CERT_AUTH": "true"}, file="", roles=VOTER), "move it into node.yml")],
     "repeated settings": [
         (Config(file="cors: http://a\ncors: http://b"), "remove one of them"),
@@ -151,13 +150,20 @@ REFUSED = {
         (Config(f"{PEER_CERT} --peer-tls-optional"), "peer TLS needs"),
         (Config(f"{PEER_CERT} --peer-secret-file=secret --peer-secret-optional", tls="peer"), "peer TLS needs"),
         (Config(f"{CERT} --client-cert-auth", tls="client"), "--client-cert-auth needs --trusted-ca-file")],
+    "an OpenSSL configuration without algorithms": [
+        (Config(env={"OPENSSL_CONF": "no-provider.cnf"}), "OpenSSL cannot provide SHA256"),
+        (Config(CERT, {"OPENSSL_CONF": "no-provider.cnf"}, tls="client"), "set OPENSSL_CONF"),
+        (Config(CERT, {"OPENSSL_CONF": "no-random.cnf"}, tls="client"), "OpenSSL cannot set up TLS")],
     "other mistakes": [
+        (Config("--config-file=/dev/null"), "has no settings"),
         (Config("--cert-file=tls/node.pem --key-file=tls/ca.key", tls="client"), "does not match"),
         (Config("--limits-file=secret"), "--limits-file"),
         (Config("--listen-client-urls=unix://a --listen-metrics-urls=unix://a"), "given twice"),
         (Config("--initial-cluster-state=existing", roles=VOTER), "names no other voter")],
 }
 ACCEPTED = [
+    Config(env={f"{prefix}_CLIENT_{name}": CA for prefix in ("ETCD", "COPPICE")
+                for name in ("CA_FILE", "CERT_FILE", "CERT_PATH")}),
     Config("--peer-auto-tls", tls="peer"),
     Config(f"{PEER_CERT} --peer-secret-file=secret", tls="peer"),
     Config(f"{PEER_CERT} --peer-cert-allowed-cn=node", tls="peer"),
@@ -222,6 +228,9 @@ backup: {{schedule: daily, cert-dir: /a}}"""),
 def make_files():
     Authority("tls").certify("node")
     pathlib.Path("secret").write_text("hidden, and long enough for a secret\n")
+    for name, section in (("no-provider", "alg_section=b\n[b]\ndefault_properties=provider=absent"),
+                          ("no-random", "random=b\n[b]\nrandom=absent")):
+        pathlib.Path(f"{name}.cnf").write_text(f"openssl_conf=a\n[a]\n{section}\n")
 
 
 def neither_a_check_nor_a_start_accepts(_nodes, cases):
@@ -281,6 +290,15 @@ def a_check_prints_the_settings_and_touches_nothing(_nodes, role):
     assert "warning: COPPICE_PASSWORD is not a known setting" in done.stderr, done.stderr
 
 
+def flags_that_etcd_lacks_apply_beside_a_file(_nodes):
+    make_files()
+    for role, key, value in (("learner", "archive", "archive"), ("proxy", "namespace", "/a/"), ("voter", "zone", "a")):
+        done = Config(f"--{key}={value} --name=other", {"COPPICE_PEER_SECRET_FILE": "secret"}, file="").check(role)
+        settings = yaml.safe_load(done.stdout)
+        assert done.returncode == 0 and (settings.get(key), settings["name"]) == (value, "n"), done
+        assert "# Peers are authenticated." in done.stdout, done
+
+
 def a_check_warns_of_an_expired_certificate(_nodes):
     make_files()
     for words in ("req -new -key tls/node.key -subj /CN=old -out old.csr",
@@ -303,7 +321,8 @@ def main():
     for name, cases in REFUSED.items():
         results.case(f"refused: {name}", network.run, neither_a_check_nor_a_start_accepts, cases)
     results.each((safe_neighbours_are_accepted, a_check_warns_of_an_expired_certificate,
-                  a_namespace_without_a_separator_gets_a_warning), through=network.run)
+                  a_namespace_without_a_separator_gets_a_warning, flags_that_etcd_lacks_apply_beside_a_file),
+                 through=network.run)
     for name, config in FROM_ETCD.items():
         results.case(f"starts: {name}", network.run, starts_as_in_etcd, config)
     for role in ROLES:

@@ -15,6 +15,7 @@ import websocket
 
 import harness
 from cluster.gateway import b64
+from support import network
 
 LISTED = "https://ui.test"
 FLAGS = [f"--cors={LISTED}:443", f"--host-whitelist=db.test,{harness.HOST}"]
@@ -192,6 +193,36 @@ def tls_and_metrics_ports_take_any_host():
             assert json.loads(stream.recv())["error"]["http_status"] == "Service Unavailable"
 
 
+def a_page_under_a_foreign_name_is_refused_until_authentication_is_on():
+    def status(address, path, name):
+        page = ("-H", f"Host: {name}", "-H", f"Origin: http://{name}")
+        return curl(f"http://{address}{path}", *page, body={"key": b64("k")})[0]
+
+    def opens(url, **options):
+        try:
+            websocket.create_connection(url, timeout=30, **options).close()
+            return True
+        except websocket.WebSocketBadStatusException:
+            return False
+
+    named = ["--advertise-client-urls=http://db.test:1"]
+    with harness.coppice(1, 0, 1, extra={"voter": named, "proxy": named}) as cluster:
+        nodes = [cluster.node("v1"), cluster.node("p1")]
+        for node in nodes:
+            for address, path in ((node.client, "/v3/kv/range"), (node.metrics, "/ui/data")):
+                assert status(address, path, "other.test:2") == 403, (address, path)
+                harness.eventually(lambda place=(address, path): status(*place, "db.test:2") == 200)
+            assert curl(f"http://{node.client}/v3/kv/range", "-H", "Host: other.test", body={"key": b64("k")})[0] == 200
+            for name in ("db.test", "other.test"):
+                assert opens(f"ws://{node.client}/v3/watch", host=name, origin=f"http://{name}") == (name == "db.test")
+            assert not opens(f"ws://{node.metrics}/ui/data", origin=LISTED)
+        network.add_root(f"http://{nodes[0].client}")
+        harness.etcdctl(nodes[0].client, "auth", "enable")
+        for node in nodes:
+            harness.eventually(lambda node=node: status(node.metrics, "/ui/data", "other.test:2") == 401)
+            harness.eventually(lambda node=node: status(node.client, "/v3/kv/range", "other.test:2") == 400)
+
+
 SHARED = (watches_over_websocket, keeps_alive_over_websocket, streams_to_http10_without_chunks, answers_preflights,
           takes_any_grpc_authority)
 OWN = (serves_single_requests_over_websocket, ends_a_stream_at_its_timeout, refuses_other_origins_and_hosts,
@@ -210,6 +241,7 @@ def main():
             for case in SHARED + OWN:
                 results.case(f"{tier} {case.__name__}", case, cluster.node(tier).client)
     results.case("TLS and metrics ports take any host", tls_and_metrics_ports_take_any_host)
+    results.case("a page under a foreign name", a_page_under_a_foreign_name_is_refused_until_authentication_is_on)
     return results.close()
 
 

@@ -2,7 +2,10 @@
 """TLS on every port, as kubeadm configures etcd: who has a certificate of the authority is served, everybody
 else is refused, and both ends say why."""
 
+import contextlib
+import http.client
 import os
+import ssl
 import subprocess
 import sys
 import tempfile
@@ -12,6 +15,7 @@ from pathlib import Path
 import harness
 from harness import coppicectl, etcdctl
 from cluster.certificates import Authority
+from support import network
 from support.operations import local
 
 TIERS = ("v1", "l1", "p1")
@@ -158,6 +162,59 @@ def made_at_the_start():
             voter.wait(harness.WAIT_S)
 
 
+def publish_crl(*revoked):
+    """Replaces the file `crl` with a list of these names of the authority in `tls`."""
+    Path("ca.cnf").write_text("[ca]\ndefault_ca=c\n[c]\ndatabase=index\ndefault_md=sha256\n")
+    Path("index").write_text("")
+    for words in (*(f"-revoke tls/{name}.pem" for name in revoked), "-gencrl -crldays 1 -out new"):
+        done = run(f"openssl ca -config ca.cnf -cert tls/ca.pem -keyfile tls/ca.key {words}".split())
+        assert done.returncode == 0, done
+    os.replace("new", "crl")
+
+
+def a_reloaded_crl_closes_open_connections(nodes):
+    """No connection is opened after the revocation, so the voter must notice the file by itself."""
+    authority = Authority("tls")
+
+    def flags(name):
+        certificate, key = authority.certify(name)
+        return {"peer_cert_file": certificate, "peer_key_file": key, "peer_trusted_ca_file": "tls/ca.pem"}
+
+    def connect(address, name):
+        context = ssl.create_default_context(cafile="tls/ca.pem")
+        context.load_cert_chain(*authority.certify(name))
+        connection = http.client.HTTPSConnection(address.removeprefix("https://"), context=context, timeout=30)
+        stack.callback(connection.close)
+        connection.connect()
+        return connection
+
+    def answers(connection):
+        connection.request("GET", "/version")
+        return b"etcdserver" in connection.getresponse().read()
+
+    publish_crl()
+    client, metrics, peer = (network.url(scheme="https") for _ in range(3))
+    nodes.start("voter", "v", listen_client_urls=client, listen_metrics_urls=metrics, listen_peer_urls=peer,
+                **flags("v"), cert_file="tls/v.pem", key_file="tls/v.key", trusted_ca_file="tls/ca.pem",
+                client_crl_file="crl", peer_crl_file="crl", grpc_keepalive_timeout="1s")
+    network.await_log("v", "ready to serve client requests")
+    proxies = {name: nodes.start("proxy", name, upstream=peer, **flags(name)) for name in ("good", "old")}
+    network.serves(*proxies.values())
+    with contextlib.ExitStack() as stack:
+        kept, retired = ([connect(each, name) for each in (client, metrics)] for name in ("kept", "retired"))
+        assert all(map(answers, kept + retired))
+        Path("crl").write_bytes(Path("crl").read_bytes()[:100])
+        network.await_log("v", "reload failed")
+        assert all(map(answers, kept + retired))
+        publish_crl("retired", "old")
+        assert [connection.sock.recv(1) for connection in retired] == [b"", b""]
+        network.await_log("v", "closing a connection", "old")
+        assert all(map(answers, kept))
+    assert network.request(proxies["old"], "/v3/kv/put", '{"key": "aw=="}')[0] != 200
+    network.serves(proxies["good"])
+    assert network.log_of("v").count('connection of \\"good') == 0
+
+
 def adds_a_proxy(cluster):
     cluster.config["names"].append(local(cluster, "add-proxy"))
     etcdctl(local(cluster, "endpoints", "proxy").split(",")[1], *cluster.client_flags(), "put", "tls", "p2")
@@ -174,6 +231,7 @@ def main():
         results.case("certificates change without a restart", changes_certificates, cluster)
         results.case("a failed reload is retried", retries_a_failed_reload, cluster)
     results.case("peer ports are closed to strangers", strangers_at_peer_ports)
+    results.case("a reloaded CRL closes open connections", network.run, a_reloaded_crl_closes_open_connections)
     results.case("certificates made at the start", made_at_the_start)
     return results.close()
 

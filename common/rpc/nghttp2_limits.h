@@ -2,6 +2,7 @@
 
 #include <nghttp2/nghttp2.h>
 
+#include <cstddef>
 #include <cstdint>
 
 // nghttp2 has this from 1.67 on. A weak reference also finds it if the shared library is newer than
@@ -10,6 +11,10 @@
 extern "C" [[gnu::weak]] void nghttp2_option_set_glitch_rate_limit(nghttp2_option* option,
                                                                    std::uint64_t burst,
                                                                    std::uint64_t rate);
+// The same from 1.71 on.
+// NOLINTNEXTLINE(readability-identifier-naming)
+extern "C" [[gnu::weak]] void nghttp2_option_set_max_outbound_queue_size(nghttp2_option* option,
+                                                                         std::size_t val);
 
 namespace coppice::rpc {
 
@@ -26,6 +31,14 @@ inline void AllowLateFrames(nghttp2_option* options) {
   constexpr std::uint64_t kBurst = 1'000'000;
   constexpr std::uint64_t kPerSecond = 250'000;
   if (HasGlitchLimit()) nghttp2_option_set_glitch_rate_limit(options, kBurst, kPerSecond);
+}
+
+// By default, nghttp2 1.71 fails a connection that receives anything while over 5,000 frames wait
+// to be sent. Every call that waits for the socket or for a free stream has such a frame. Callers
+// bound their own calls, and a server stops reading from a client that does not read.
+inline void AllowQueuedFrames(nghttp2_option* options) {
+  if (nghttp2_option_set_max_outbound_queue_size == nullptr) return;
+  nghttp2_option_set_max_outbound_queue_size(options, SIZE_MAX);
 }
 
 }  // namespace coppice::rpc
