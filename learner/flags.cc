@@ -27,6 +27,12 @@ void WarnOfUnboundPeerPorts(LearnerOptions& options) {
   }
 }
 
+void AddPeerHostsAsOwnNames(LearnerOptions& options) {
+  const auto& urls =
+      options.advertise_peer_urls.empty() ? options.listen_peer_urls : options.advertise_peer_urls;
+  for (const api::Url& url : urls) options.flags.http_access.AddOwnName(url.host);
+}
+
 void AddArchiveFlags(process::CommandLine& line, archive::TargetFlags& target,
                      ArchiveOptions& options) {
   line.Text("--archive", target.url,
@@ -122,10 +128,7 @@ std::optional<int> ParseFlags(int argc, const char* const* argv, LearnerOptions&
   if (options.data_dir.empty()) options.data_dir = options.flags.name + ".coppice";
   if (options.listen_peer_urls.empty()) options.listen_peer_urls = {{"localhost", 2380}};
   WarnOfUnboundPeerPorts(options);
-  for (const api::Url& url : options.advertise_peer_urls.empty() ? options.listen_peer_urls
-                                                                 : options.advertise_peer_urls) {
-    options.flags.http_access.AddOwnName(url.host);
-  }
+  AddPeerHostsAsOwnNames(options);
   if (const Status archive = ResolveArchive(target, options); !archive.ok()) {
     return process::FlagError(archive);
   }
