@@ -200,7 +200,7 @@ Proxy::Proxy(const ProxyOptions& options, process::Host& host, links::Affiliatio
     settings.watches.home = &loops_.front()->watches();
     settings.node.pool.on_replaced = nullptr;  // one loop looks out for all
   }
-  status_page_ = std::make_unique<StatusPage>(*this, NodeId(id_));
+  status_page_ = std::make_unique<StatusPage>(*this, NodeId(id_), options_.flags);
   process::AddProcessMetrics(runtime_, options_.flags.memory, metrics_);
   process::AddBuildMetrics(NodeRole::kProxy, metrics_);
 }

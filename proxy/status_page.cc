@@ -4,6 +4,7 @@
 #include <cstddef>
 #include <utility>
 
+#include "common/process/listen_check.h"
 #include "common/process/page_logins.h"
 #include "common/process/process_metrics.h"
 #include "proxy/proxy.h"
@@ -30,21 +31,24 @@ Index AppliedByVoters(const BackendTable& table) {
 
 }  // namespace
 
-StatusPage::StatusPage(Proxy& proxy, NodeId self)
+StatusPage::StatusPage(Proxy& proxy, NodeId self, const process::CommonFlags& flags)
     : proxy_(proxy),
       self_(self),
       quota_time_(proxy.loop(0).loop(), proxy.runtime().host(), quota_, /*refreshes=*/true),
-      sampler_(self, proxy.runtime().host().clock().UnixMicros(), proxy.metrics()) {
+      sampler_(self, proxy.runtime().host().clock().UnixMicros(), proxy.metrics(),
+               process::NamespacesOf(flags)) {
   for (int i = 0; i < proxy.runtime().io_count(); ++i) {
     sampler_.AddLoop(
         proxy.loop(i).loop(),
-        [this, i](ui::Sample& sample, bool /*with_proxies*/) { ReadLoop(i, sample.own); },
+        [this, i](ui::Sample& sample, const ui::FiguresRequest&) { ReadLoop(i, sample.own); },
         [this, i](const ui::LoopFigures& times, ui::LoadCounters& counters) {
           CountLoop(i, times, counters);
         });
   }
   proxy.loop(0).pool().SetOnFiguresRequest(
-      [this](std::uint64_t connection) { SendFigures(connection); });
+      [this](std::uint64_t connection, std::string_view request) {
+        SendFigures(connection, request);
+      });
 }
 
 void StatusPage::Start(metrics::Registry& registry) {
@@ -107,9 +111,9 @@ void StatusPage::ReadLoop(int index, ui::Figures& own) const {
   own.subscriptions += loop.watches().subscriptions() - loop.watches().feeds().fed();
 }
 
-void StatusPage::SendFigures(std::uint64_t connection) {
+void StatusPage::SendFigures(std::uint64_t connection, std::string_view request) {
   ProxyLoop& first = proxy_.loop(0);
-  sampler_.Take(first.loop(), /*with_proxies=*/false,
+  sampler_.Take(first.loop(), ui::DecodeFiguresRequest(request),
                 [&first, connection](const ui::Sample& sample) {
                   if (io::Connection* const voter = first.pool().FindConnection(connection)) {
                     ui::SendSample(*voter, sample);

@@ -22,7 +22,7 @@ class Proxy;
 class StatusPage {
  public:
   // `proxy` has its loops, and outlives this.
-  StatusPage(Proxy& proxy, NodeId self);
+  StatusPage(Proxy& proxy, NodeId self, const process::CommonFlags& flags);
 
   // Before the loops run: begins to measure the load, and exports it.
   void Start(metrics::Registry& registry);
@@ -36,7 +36,7 @@ class StatusPage {
   // These run on the loop that they read.
   void ReadLoop(int index, ui::Figures& own) const;
   void CountLoop(int index, const ui::LoopFigures& times, ui::LoadCounters& counters);
-  void SendFigures(std::uint64_t connection);
+  void SendFigures(std::uint64_t connection, std::string_view request);
   ui::Roster MakeRoster(replica::Registration own) const;
 
   Proxy& proxy_;

@@ -11,6 +11,7 @@
 #include "common/node/read_lease/board.h"
 #include "common/node/services/response.h"
 #include "common/node/store_tier.h"
+#include "common/process/listen_check.h"
 #include "common/process/page_logins.h"
 #include "common/process/process_metrics.h"
 
@@ -44,7 +45,8 @@ StatusPage::StatusPage(StoreTier& tier, const process::CommonFlags& flags, NodeI
     : tier_(tier),
       flags_(flags),
       self_(self),
-      sampler_(self, tier.runtime().host().clock().UnixMicros(), tier.metrics()),
+      sampler_(self, tier.runtime().host().clock().UnixMicros(), tier.metrics(),
+               process::NamespacesOf(flags)),
       gatherer_(
           tier.io(0).loop(), tier.io(0).transport(), sampler_, [this] { return MakeRoster(); },
           [&tier] { return tier.io(0).node().state().view().applied; }) {
@@ -59,7 +61,9 @@ StatusPage::StatusPage(StoreTier& tier, const process::CommonFlags& flags, NodeI
     tier.io(i).node().top().SetPoll([this, i] { PollForTop(i); });
     sampler_.AddLoop(
         tier.io(i).loop(),
-        [this, i](ui::Sample& sample, bool with_proxies) { ReadLoop(i, sample, with_proxies); },
+        [this, i](ui::Sample& sample, const ui::FiguresRequest& request) {
+          ReadLoop(i, sample, request);
+        },
         [this, i](const ui::LoopFigures&, ui::LoadCounters& counters) { CountLoop(i, counters); });
   }
 }
@@ -140,7 +144,7 @@ void StatusPage::AnnounceStop(const std::vector<api::Url>& upstreams, std::funct
   stop_notice_.emplace(io.loop(), io.transport(), roster, std::move(done));
 }
 
-void StatusPage::ReadLoop(int index, ui::Sample& sample, bool with_proxies) {
+void StatusPage::ReadLoop(int index, ui::Sample& sample, const ui::FiguresRequest& request) {
   IoServices& io = tier_.io(index);
   const Facts& facts = *io.node().state().facts();
   ui::Figures& own = sample.own;
@@ -172,7 +176,8 @@ void StatusPage::ReadLoop(int index, ui::Sample& sample, bool with_proxies) {
   const std::size_t clients = io.watches().client_watchers();
   own.watchers += clients;
   own.subscriptions += std::max(io.watches().hub().watchers(), clients) - clients;
-  if (with_proxies) responders_[static_cast<std::size_t>(index)].AddProxies(sample);
+  if (request.with_proxies)
+    responders_[static_cast<std::size_t>(index)].AddProxies(request, sample);
 }
 
 void StatusPage::PollForTop(int index) {
@@ -181,7 +186,7 @@ void StatusPage::PollForTop(int index) {
     if (!*alive) return;
     gatherer_.Get([alive, &asker](const ui::Gatherer::RoundPtr& round) {
       asker.loop().Post([alive, &asker, round] {
-        if (*alive) asker.node().top().Answer(round->usage, round->json);
+        if (*alive) asker.node().top().Answer(*round);
       });
     });
   });

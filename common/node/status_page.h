@@ -50,7 +50,7 @@ class StatusPage {
  private:
   void AddLoadGauges(NodeRole role);
   // These run on the I/O loop that they read.
-  void ReadLoop(int index, ui::Sample& sample, bool with_proxies);
+  void ReadLoop(int index, ui::Sample& sample, const ui::FiguresRequest& request);
   void CountLoop(int index, ui::LoadCounters& counters);
   void PollForTop(int index);
   void OnStopping(NodeId node);

@@ -6,7 +6,7 @@
 #include <memory>
 #include <set>
 
-#include "absl/strings/ascii.h"
+#include "common/api/namespace/overlap.h"
 #include "common/base/printable.h"
 #include "common/io/listen.h"
 #include "common/process/listeners.h"
@@ -21,22 +21,6 @@ std::vector<api::Url> SocketUrls(const CommonFlags& flags, const std::vector<api
   urls.insert(urls.end(), peer_urls.begin(), peer_urls.end());
   for (const Binding& binding : MetricsBindings(flags)) urls.push_back(binding.url);
   return urls;
-}
-
-std::set<std::string> NamespacesOf(const CommonFlags& flags) {
-  std::set<std::string> namespaces;
-  for (const auto* urls : {&flags.listen_client_urls, &flags.listen.client_http_urls,
-                           &flags.listen.proxy_protocol_urls}) {
-    for (const auto& [url, options] : *urls) {
-      if (options.has_namespace()) namespaces.insert(options.key_namespace);
-    }
-  }
-  return namespaces;
-}
-
-bool EndsWithSeparator(const std::string& key_namespace) {
-  const auto last = static_cast<unsigned char>(key_namespace.back());
-  return absl::ascii_isascii(last) && !absl::ascii_isalnum(last);
 }
 
 }  // namespace
@@ -67,12 +51,23 @@ Status CheckDistinctListeners(const CommonFlags& flags, const std::vector<api::U
   return OkStatus();
 }
 
+std::set<std::string> NamespacesOf(const CommonFlags& flags) {
+  std::set<std::string> namespaces;
+  for (const auto* urls : {&flags.listen_client_urls, &flags.listen.client_http_urls,
+                           &flags.listen.proxy_protocol_urls}) {
+    for (const auto& [url, options] : *urls) {
+      if (options.has_namespace()) namespaces.insert(options.key_namespace);
+    }
+  }
+  return namespaces;
+}
+
 Status CheckNamespaces(const CommonFlags& flags) {
   const std::set<std::string> namespaces = NamespacesOf(flags);
   for (const std::string& outer : namespaces) {
-    if (EndsWithSeparator(outer)) continue;
+    if (api::EndsWithSeparator(outer)) continue;
     for (const std::string& inner : namespaces) {
-      if (inner == outer || !inner.starts_with(outer) || inner[outer.size()] == '/') continue;
+      if (!api::ContainsByAccident(outer, inner)) continue;
       return MakeStatus(
           StatusCode::kInvalidArgument,
           fmt::format("the namespace \"{0}\" contains the namespace \"{1}\", so its clients could "
@@ -87,7 +82,7 @@ Status CheckNamespaces(const CommonFlags& flags) {
 std::vector<std::string> NamespaceWarnings(const CommonFlags& flags) {
   std::vector<std::string> warnings;
   for (const std::string& each : NamespacesOf(flags)) {
-    if (EndsWithSeparator(each)) continue;
+    if (api::EndsWithSeparator(each)) continue;
     warnings.push_back(
         fmt::format("the namespace \"{0}\" does not end with a separator, so it contains any "
                     "namespace such as \"{0}2\" that another node serves; prefer \"{0}/\" for new "

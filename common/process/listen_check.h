@@ -1,5 +1,6 @@
 #pragma once
 
+#include <set>
 #include <string>
 #include <vector>
 
@@ -16,6 +17,7 @@ void ChooseIpStacks(CommonFlags& flags, const std::vector<api::Url>& peer_urls);
 // Refuses an address that is given twice. It opens no socket.
 Status CheckDistinctListeners(const CommonFlags& flags, const std::vector<api::Url>& peer_urls);
 
+std::set<std::string> NamespacesOf(const CommonFlags& flags);
 // A namespace is a plain prefix, so /team-a contains /team-ab. Refuses two such namespaces, unless
 // the outer one ends with a separator or the inner one continues with a slash.
 Status CheckNamespaces(const CommonFlags& flags);

@@ -17,9 +17,10 @@ target_link_libraries(ui_files PRIVATE coppice_flags)
 coppice_library(ui
   SOURCES event_log.cc figures.cc gatherer.cc login.cc page_server.cc report.cc responder.cc sampler.cc top.cc
           stop_notice.cc capacity.cc capacity_metrics.cc load_window.cc node_use.cc page_sessions.cc problems.cc
+          namespace_lists.cc
   DEPS ui_files links api_gateway api load rpc replica io base nlohmann_json::nlohmann_json)
 
 coppice_test(ui_test
   SOURCES event_log_test.cc figures_test.cc gatherer_test.cc report_test.cc
-          capacity_test.cc load_window_test.cc page_sessions_test.cc problems_test.cc
+          capacity_test.cc load_window_test.cc namespace_lists_test.cc page_sessions_test.cc problems_test.cc
   DEPS ui)

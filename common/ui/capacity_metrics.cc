@@ -19,18 +19,24 @@ CapacityMetrics::CapacityMetrics(io::Loop& loop, Gatherer& gatherer, metrics::Re
                       "1 if the resource limits the cluster; 0 on followers", labels,
                       [this, i] { return limited_ == i ? 1.0 : 0.0; });
   }
+  // Tenants can read metrics, so no label names a namespace.
+  registry.AddGauge("coppice_cluster_namespace_overlaps",
+                    "Namespaces that another one contains by accident; 0 on followers", {},
+                    [this] { return static_cast<double>(overlaps_.load()); });
   loop_.Post([this] { Schedule(); });
 }
 
 void CapacityMetrics::Schedule() {
   loop_.RunAt(loop_.now() + Gatherer::kBackgroundInterval, [this] {
     Schedule();
-    if (!polls_()) return Publish({});
-    gatherer_.GetCapacity([this](const Capacity& capacity) { Publish(capacity); });
+    if (!polls_()) return Publish({}, 0);
+    gatherer_.GetSummary(
+        [this](const Capacity& capacity, std::size_t overlaps) { Publish(capacity, overlaps); });
   });
 }
 
-void CapacityMetrics::Publish(const Capacity& capacity) {
+void CapacityMetrics::Publish(const Capacity& capacity, std::size_t overlaps) {
+  overlaps_ = overlaps;
   for (std::size_t i = 0; i < ratios_.size(); ++i) {
     ratios_[i] = std::round(capacity.utilization[i].value_or(0)) / 100;
   }

@@ -23,6 +23,7 @@ constexpr std::uint32_t kKeptPathField = 43;
 constexpr std::size_t kKeptPathBytesMax = 4096;
 constexpr std::uint32_t kInvalidCertificateField = 64;
 constexpr std::uint32_t kDueCertificateField = 65;
+constexpr std::uint32_t kNamespacesField = 66;
 constexpr std::size_t kCertificateTextsMax = 8;
 constexpr std::size_t kCertificateTextBytesMax = 1024;
 
@@ -108,6 +109,7 @@ std::string EncodeFigures(const Figures& figures) {
   for (const std::string& text : figures.due_certificates) {
     PutBytesField(out, kDueCertificateField, text);
   }
+  PutIntField(out, kNamespacesField, figures.namespaces_digest);
   for (const FigureField& field : kFigureFields) {
     PutIntField(out, field.number, figures.*field.member);
   }
@@ -141,6 +143,7 @@ bool DecodeFigures(std::string_view bytes, Figures& out) {
   const auto on_number = [&out](std::uint32_t number, std::uint64_t value) {
     if (number == kIdField) out.id = NodeId(value);
     if (number == kParentField) out.parent = NodeId(value);
+    if (number == kNamespacesField) out.namespaces_digest = value;
     for (const FigureField& field : kFigureFields) {
       if (field.number == number) out.*field.member = value;
     }
@@ -169,6 +172,16 @@ bool DecodeFigures(std::string_view bytes, Figures& out) {
   return ForEachField(bytes, on_number, on_bytes);
 }
 
+bool DecodeNamespaces(std::string_view bytes, NamespaceList& out) {
+  out.digest = VarintFieldOf(bytes, 1);
+  return ForEachField(
+      bytes, [](std::uint32_t, std::uint64_t) { return true; },
+      [&out](std::uint32_t number, std::string_view value) {
+        if (number == 2 && !value.empty()) out.names.emplace_back(value);
+        return true;
+      });
+}
+
 }  // namespace
 
 void Figures::SetKeptStores(std::vector<std::string> paths) {
@@ -187,6 +200,12 @@ std::string EncodeSample(const Sample& sample) {
   std::string out;
   PutBytesField(out, 1, EncodeFigures(sample.own));
   for (const Figures& proxy : sample.proxies) PutBytesField(out, 2, EncodeFigures(proxy));
+  for (const NamespaceList& list : sample.namespaces) {
+    std::string bytes;
+    PutIntField(bytes, 1, list.digest);
+    for (const std::string& name : list.names) PutBytesField(bytes, 2, name);
+    PutMessageField(out, 3, bytes);
+  }
   return out;
 }
 
@@ -196,15 +215,22 @@ bool DecodeSample(std::string_view bytes, Sample& out) {
       bytes, [](std::uint32_t, std::uint64_t) { return true; },
       [&out](std::uint32_t number, std::string_view value) {
         if (number == 1) return DecodeFigures(value, out.own);
+        if (number == 3) {
+          return out.namespaces.size() <= kProxiesMax &&
+                 DecodeNamespaces(value, out.namespaces.emplace_back());
+        }
         if (number != 2) return true;
         return out.proxies.size() < kProxiesMax && DecodeFigures(value, out.proxies.emplace_back());
       });
 }
 
-std::string EncodeFiguresRequest(FiguresRequest request) {
+std::string EncodeFiguresRequest(const FiguresRequest& request) {
   std::string out;
   PutIntField(out, 1, request.with_proxies ? 1 : 0);
   PutIntField(out, 2, request.stopping ? 1 : 0);
+  if (!request.known_namespaces) return out;
+  PutIntField(out, 3, 1);
+  for (const std::uint64_t digest : *request.known_namespaces) PutIntField(out, 4, digest);
   return out;
 }
 
@@ -213,6 +239,8 @@ FiguresRequest DecodeFiguresRequest(std::string_view bytes) {
   ForEachNumber(bytes, [&request](std::uint32_t number, std::uint64_t value) {
     if (number == 1) request.with_proxies = value != 0;
     if (number == 2) request.stopping = value != 0;
+    if (number == 3) request.known_namespaces.emplace();
+    if (number == 4 && request.known_namespaces) request.known_namespaces->insert(value);
     return true;
   });
   return request;

@@ -4,6 +4,7 @@
 #include <cstddef>
 #include <cstdint>
 #include <optional>
+#include <set>
 #include <string>
 #include <string_view>
 #include <vector>
@@ -92,6 +93,8 @@ struct Figures {
   std::uint64_t archive_state = 0;      // at a learner: an ArchiveState
   std::uint64_t archive_age_us = 0;
 
+  std::uint64_t namespaces_digest = 0;  // of its NamespaceList; 0 if it has no namespace
+
   std::vector<ClusterEvent> events;  // that a voter has seen, oldest first
 
   // Successful calls of its own clients, by kRequestKinds, in the buckets of metrics::Histogram.
@@ -154,10 +157,17 @@ constexpr std::array<FigureField, 36> kFigureFields = {{
     {51, "archive_state", &Figures::archive_state},
 }};
 
+// The namespaces of one node's listeners.
+struct NamespaceList {
+  std::uint64_t digest = 0;
+  std::vector<std::string> names;
+};
+
 // The payload of frame kFigures: the sender's figures, and those of the proxies it was asked for.
 struct Sample {
   Figures own;
   std::vector<Figures> proxies;
+  std::vector<NamespaceList> namespaces;
 };
 
 std::string EncodeSample(const Sample& sample);
@@ -168,9 +178,11 @@ bool DecodeSample(std::string_view bytes, Sample& out);
 struct FiguresRequest {
   bool with_proxies = false;
   bool stopping = false;  // the sender is stopping cleanly
+  // If set, asks for the namespace lists that do not have these digests.
+  std::optional<std::set<std::uint64_t>> known_namespaces{};
 };
 
-std::string EncodeFiguresRequest(FiguresRequest request);
+std::string EncodeFiguresRequest(const FiguresRequest& request);
 FiguresRequest DecodeFiguresRequest(std::string_view bytes);
 
 }  // namespace coppice::ui

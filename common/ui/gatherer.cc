@@ -57,8 +57,8 @@ void Gatherer::Get(Done done) {
   if (!open) BeginRound();
 }
 
-void Gatherer::GetCapacity(std::function<void(const Capacity&)> done) {
-  on_capacity_ = std::move(done);
+void Gatherer::GetSummary(OnSummary done) {
+  on_summary_ = std::move(done);
   if (round_timer_ == 0) BeginRound();
 }
 
@@ -108,7 +108,7 @@ void Gatherer::AskAll(bool relays_only) {
     if (peer.Answers() && (!relays_only || (peer.voter && relays_wanted_ > 0))) Ask(peer);
   }
   // This process may be the only voter. A proxy's sampler has no proxies to add.
-  sampler_.Take(loop_, /*with_proxies=*/true,
+  sampler_.Take(loop_, {.with_proxies = true, .known_namespaces = namespaces_.digests()},
                 [this](Sample sample) { OnSample(std::move(sample)); });
 }
 
@@ -165,7 +165,7 @@ void Gatherer::Ask(const Peer& peer) {
   io::Connection& connection = *peer.link->connection();
   report_.SetApplied(applied_());
   report_.OnAsked(loop_.now(), NodeId(peer.link->tag), connection.round_trip());
-  RequestFigures(connection, {.with_proxies = relays});
+  RequestFigures(connection, {.with_proxies = relays, .known_namespaces = namespaces_.digests()});
 }
 
 void Gatherer::OnUp(links::Link& link, io::Connection& connection) {
@@ -212,6 +212,7 @@ void Gatherer::WarnIfUnreachable(NodeId id, const Status& reason) {
 
 void Gatherer::OnSample(Sample sample) {
   report_.SetApplied(applied_());
+  for (NamespaceList& list : sample.namespaces) namespaces_.Add(std::move(list));
   // The sender comes last, so that the round cannot end before its proxies are recorded.
   sample.proxies.push_back(std::move(sample.own));
   for (Figures& figures : sample.proxies) {
@@ -230,11 +231,22 @@ void Gatherer::StopAwaiting(NodeId node) {
 void Gatherer::EndRound() {
   awaited_.clear();
   last_ = nullptr;
-  if (on_capacity_) std::exchange(on_capacity_, nullptr)(FindCapacity(report_.Views(loop_.now())));
+  const Time now = loop_.now();
+  const std::vector<NodeView> views = report_.Views(now);
+  std::set<std::uint64_t> digests;
+  for (const NodeView& node : views) {
+    if (node.figures != nullptr) digests.insert(node.figures->namespaces_digest);
+  }
+  namespaces_.Retain(digests);
+  const NamespaceOverlaps& overlaps = namespaces_.FindOverlaps();
+  if (on_summary_) std::exchange(on_summary_, nullptr)(FindCapacity(views), overlaps.count);
   if (waiting_.empty()) return;
   report_.SetApplied(applied_());
+  const auto json = [&](bool with_names) {
+    return report_.Json(now, round_, DescribeOverlaps(views, overlaps, with_names));
+  };
   last_ = std::make_shared<const Round>(
-      Round{report_.Json(loop_.now(), round_), report_.SumUsage(loop_.now())});
+      Round{json(false), overlaps.count == 0 ? "" : json(true), report_.SumUsage(now)});
   for (const Done& done : std::exchange(waiting_, {})) done(last_);
 }
 
@@ -242,6 +254,7 @@ void Gatherer::Sleep() {
   idle_timer_ = 0;
   peers_.clear();
   report_ = {};
+  namespaces_ = {};
   last_ = nullptr;
 }
 

@@ -37,8 +37,13 @@ class Gatherer final : private links::Link::Observer {
   static constexpr std::size_t kLinksMax = 256;
 
   struct Round {
-    std::string json;  // has no keys, users or client addresses
+    std::string json;        // has no keys, namespaces, users or client addresses
+    std::string named_json;  // for root, if that would differ: it names namespaces
     ClusterUsage usage;
+
+    const std::string& Json(bool with_names) const {
+      return with_names && !named_json.empty() ? named_json : json;
+    }
   };
   using RoundPtr = std::shared_ptr<const Round>;
   using Done = std::function<void(RoundPtr round)>;
@@ -53,7 +58,8 @@ class Gatherer final : private links::Link::Observer {
   // Calls `done` within kRoundTimeout, perhaps at once. The caller limits how many calls wait.
   void Get(Done done);
   // The same without the cost of a Round. Only the latest call waits.
-  void GetCapacity(std::function<void(const Capacity&)> done);
+  using OnSummary = std::function<void(const Capacity& capacity, std::size_t overlaps)>;
+  void GetSummary(OnSummary done);
 
  private:
   struct Peer {
@@ -91,6 +97,7 @@ class Gatherer final : private links::Link::Observer {
   const std::function<Roster()> roster_;
   const std::function<Index()> applied_;
   Report report_;
+  NamespaceLists namespaces_;
   std::map<NodeId, Peer> peers_;
   RoundPtr last_;  // null while idle, or if nobody asked for the last round's
   std::uint64_t round_ = 0;
@@ -98,7 +105,7 @@ class Gatherer final : private links::Link::Observer {
   int relays_wanted_ = 0;  // voters that this round may still ask for the proxies
   std::set<NodeId> awaited_;
   std::vector<Done> waiting_;
-  std::function<void(const Capacity&)> on_capacity_;
+  OnSummary on_summary_;
   io::Loop::TimerId round_timer_ = 0;  // set while a round is open
   io::Loop::TimerId idle_timer_ = 0;
 };

@@ -49,7 +49,8 @@ struct FakeLearner final : io::ConnectionHandler {
 class GathererTest : public testing::Test {
  protected:
   GathererTest() : transport(Join(1)) {
-    sampler.AddLoop(loop, [](Sample& sample, bool) { sample.own.state.emplace(); });
+    sampler.AddLoop(loop,
+                    [](Sample& sample, const FiguresRequest&) { sample.own.state.emplace(); });
     roster.self = NodeId(1);
     roster.nodes.emplace_back().id = NodeId(1);
     gatherer.emplace(

@@ -263,7 +263,7 @@ class PageServer::Impl {
     if (!status.ok()) return answer(status, nullptr);
     source_.gatherer.Get([answer = std::move(answer),
                           hidden = WhyNamesAreHidden(principal)](const Gatherer::RoundPtr& round) {
-      std::string body = round->json;
+      std::string body = round->Json(hidden.empty());
       body.insert(1, fmt::format(R"("top":{},)",
                                  hidden.empty() ? TopJson(round->usage.usage)
                                                 : fmt::format(R"({{"hidden":"{}"}})", hidden)));

@@ -19,8 +19,8 @@ namespace coppice::ui {
 //   POST /ui/login      {"name", "password"} to {"token"}, which opens only this process's page
 //   POST /ui/logout     ends the session of that token
 //
-// The report names keys, users and client addresses only to root. While authentication is off, it
-// does so only with `show_names`.
+// The report names keys, namespaces, users and client addresses only to root. While authentication
+// is off, it does so only with `show_names`.
 //
 // Thread: the server's loop's, which may differ from the node's.
 class PageServer {

@@ -67,6 +67,16 @@ std::map<std::string, const ClusterEvent*> LastEvents(const Figures& voter) {
   return last;
 }
 
+std::string NodesWith(const NamespaceOverlap::Side& side, NodeViews nodes) {
+  std::vector<std::string> names;
+  for (const NodeView& node : nodes) {
+    if (node.figures == nullptr || !side.lists.contains(node.figures->namespaces_digest)) continue;
+    names.push_back(node.name);
+  }
+  std::ranges::sort(names);
+  return Listed(names);
+}
+
 class ProblemFinder {
  public:
   explicit ProblemFinder(NodeViews nodes) : nodes_(nodes), leader_(FindLeader(nodes)) {}
@@ -361,6 +371,33 @@ Quorum QuorumOf(NodeViews nodes) {
 
 std::vector<Problem> FindProblems(NodeViews nodes, std::size_t omitted) {
   return ProblemFinder(nodes).Find(omitted);
+}
+
+std::vector<Problem> DescribeOverlaps(NodeViews nodes, const NamespaceOverlaps& overlaps,
+                                      bool with_names) {
+  std::string text;
+  for (const auto& [outer, inner] : overlaps.listed) {
+    const std::string sentence = fmt::format(
+        "{} at {} contains {} at {}. ",
+        with_names ? '"' + Printable(outer.name) + '"' : "A namespace", NodesWith(outer, nodes),
+        with_names ? '"' + Printable(inner.name) + '"' : "one", NodesWith(inner, nodes));
+    if (!text.ends_with(sentence)) text += sentence;
+  }
+  if (overlaps.count > overlaps.listed.size()) {
+    text += fmt::format("And {} more. ", overlaps.count - overlaps.listed.size());
+  }
+  text +=
+      "Clients of the outer namespace can read and delete the inner one's keys. End it with a "
+      "separator, such as /, and move its keys there.";
+  if (!with_names) text += " \"coppicectl cluster\" shows root the names.";
+  std::vector<Problem> problems;
+  if (overlaps.count > 0) problems.push_back({"error", "Namespaces overlap", text});
+  if (overlaps.uncompared > 0) {
+    problems.push_back({"quiet", "Too many namespaces",
+                        fmt::format("Those of at least {} were not checked for overlaps.",
+                                    Counted(overlaps.uncompared, "node"))});
+  }
+  return problems;
 }
 
 }  // namespace coppice::ui

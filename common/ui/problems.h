@@ -6,6 +6,7 @@
 #include <string_view>
 #include <vector>
 
+#include "common/ui/namespace_lists.h"
 #include "common/ui/node_view.h"
 
 // The rules for the problems that the status page and `coppicectl cluster` show. Pure.
@@ -41,5 +42,8 @@ struct Problem {
 
 // `omitted` counts the cluster's nodes that are not in `nodes`.
 std::vector<Problem> FindProblems(NodeViews nodes, std::size_t omitted = 0);
+// Namespaces are parts of keys, so they appear only `with_names`. Their nodes always do.
+std::vector<Problem> DescribeOverlaps(NodeViews nodes, const NamespaceOverlaps& overlaps,
+                                      bool with_names);
 
 }  // namespace coppice::ui

@@ -86,13 +86,16 @@ void AppendFigures(const Figures& figures, std::string& out) {
   out += "}}";
 }
 
-void AppendProblems(NodeViews nodes, std::size_t omitted, std::string& out) {
+void AppendProblems(NodeViews nodes, std::size_t omitted, const std::vector<Problem>& more,
+                    std::string& out) {
   const Quorum quorum = QuorumOf(nodes);
   out += fmt::format(R"(,"leader":{},"quorum":{{"voters":{},"up":{},"needed":{},"spare":{}}})",
                      JsonId(FindLeader(nodes)), quorum.voters, quorum.up, quorum.needed,
                      quorum.spare ? std::to_string(*quorum.spare) : "null");
   out += R"(,"problems":[)";
-  for (const Problem& problem : FindProblems(nodes, omitted)) {
+  std::vector<Problem> problems = FindProblems(nodes, omitted);
+  problems.insert(problems.end(), more.begin(), more.end());
+  for (const Problem& problem : problems) {
     std::vector<std::string> lost;
     for (const NodeId id : problem.lost) lost.push_back(JsonId(id));
     if (out.back() != '[') out += ',';
@@ -296,7 +299,7 @@ ClusterUsage Report::SumUsage(Time now) const {
   return sum;
 }
 
-std::string Report::Json(Time now, std::uint64_t round) const {
+std::string Report::Json(Time now, std::uint64_t round, const std::vector<Problem>& more) const {
   std::string out = fmt::format(R"({{"cluster":"{:x}","self":{},"round":{},"omitted":{},"nodes":[)",
                                 roster_.cluster_id, JsonId(roster_.self), round, omitted_);
   const std::vector<NodeView> views = Views(now);
@@ -305,7 +308,7 @@ std::string Report::Json(Time now, std::uint64_t round) const {
     AppendNode(now, views[i], roster_.nodes[i], out);
   }
   out += ']';
-  AppendProblems(views, omitted_, out);
+  AppendProblems(views, omitted_, more, out);
   AppendCapacity(FindCapacity(views), out);
   return out + "}\n";
 }

@@ -12,6 +12,7 @@
 #include "common/replica/registry/registration.h"
 #include "common/ui/figures.h"
 #include "common/ui/node_view.h"
+#include "common/ui/problems.h"
 #include "common/ui/top.h"
 
 namespace coppice::ui {
@@ -55,8 +56,8 @@ class Report {
   // Whether the node has answered lately, or has not had the time to.
   bool Responsive(Time now, NodeId id) const;
   bool Connecting(Time now, NodeId id) const;  // the second of these
-  // `round` tells one report from the next.
-  std::string Json(Time now, std::uint64_t round) const;
+  // `round` tells one report from the next. `more` are added to the nodes' problems.
+  std::string Json(Time now, std::uint64_t round, const std::vector<Problem>& more = {}) const;
   // In the order of the roster. They are valid until the report changes.
   std::vector<NodeView> Views(Time now) const;
   ClusterUsage SumUsage(Time now) const;

@@ -34,7 +34,7 @@ void Responder::OnFrame(io::Connection& connection, const io::Frame& frame) {
       on_stopping_(sender);
       return SendSample(connection, {});  // only an acknowledgement
     }
-    sampler_.Take(loop_, request.with_proxies, [this, id = connection.id()](const Sample& sample) {
+    sampler_.Take(loop_, request, [this, id = connection.id()](const Sample& sample) {
       if (io::Connection* const asker = requests_.FindConnection(id)) {
         SendSample(*asker, sample);
       }
@@ -45,27 +45,40 @@ void Responder::OnFrame(io::Connection& connection, const io::Frame& frame) {
   if (!DecodeSample(frame.payload, sample) || sample.own.id != sender) return;
   if (answers_.size() < kProxiesMax || answers_.contains(sender)) {
     answers_[sender] = {loop_.now(), std::move(sample.own)};
+    if (!sample.namespaces.empty()) namespaces_.Add(std::move(sample.namespaces.front()));
   }
 }
 
-void Responder::AddProxies(Sample& sample) {
+void Responder::AddProxies(const FiguresRequest& request, Sample& sample) {
   const Time now = loop_.now();
   std::erase_if(answers_,
                 [now](const auto& each) { return now - each.second.at > kAnswerKeptFor; });
-  for (const auto& [id, answer] : answers_) AddOnce(answer.figures, sample);
-  const bool ask = now >= ask_at_;
-  if (ask) ask_at_ = now + kProxyAskInterval;
+  std::set<std::uint64_t> digests;
+  for (const auto& [id, answer] : answers_) {
+    AddOnce(answer.figures, sample);
+    digests.insert(answer.figures.namespaces_digest);
+  }
+  namespaces_.Retain(digests);
+  for (const std::uint64_t digest : digests) namespaces_.Offer(digest, request, sample);
+  if (now < ask_at_) return;
+  ask_at_ = now + kProxyAskInterval;
+  AskProxies();
+}
+
+void Responder::AskProxies() {
   // Only answers that will be kept are asked for. A proxy answers on one of its connections,
   // and some may be hung, so the limit is generous.
   std::size_t newcomers = answers_.size() < kProxiesMax ? 4 * kProxiesMax : 0;
+  const FiguresRequest first{.known_namespaces = namespaces_.digests()};
   requests_.ForEachConnection([&](io::Connection& connection) {
     const io::Hello& peer = connection.peer();
     if (peer.role != NodeRole::kProxy) return;
-    if (ask && answers_.contains(NodeId(peer.node_id))) {
-      RequestFigures(connection, {});
-    } else if (ask && newcomers > 0) {
+    if (const auto known = answers_.find(NodeId(peer.node_id)); known != answers_.end()) {
+      const std::uint64_t digest = known->second.figures.namespaces_digest;
+      RequestFigures(connection, digest == 0 || namespaces_.Has(digest) ? FiguresRequest() : first);
+    } else if (newcomers > 0) {
       --newcomers;
-      RequestFigures(connection, {});
+      RequestFigures(connection, first);
     }
   });
 }

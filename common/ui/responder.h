@@ -25,7 +25,7 @@ class Responder {
   Responder& operator=(const Responder&) = delete;
 
   // Adds the recent figures of this loop's proxies, and asks them again.
-  void AddProxies(Sample& sample);
+  void AddProxies(const FiguresRequest& request, Sample& sample);
 
  private:
   struct Answer {
@@ -33,6 +33,7 @@ class Responder {
     Figures figures;
   };
 
+  void AskProxies();
   void OnFrame(io::Connection& connection, const io::Frame& frame);
 
   io::Loop& loop_;
@@ -40,7 +41,8 @@ class Responder {
   Sampler& sampler_;
   const std::function<void(NodeId)> on_stopping_;
   std::map<NodeId, Answer> answers_;
-  Time ask_at_ = 0;  // the proxies are not asked again before this
+  NamespaceLists namespaces_;  // of those answers
+  Time ask_at_ = 0;            // the proxies are not asked again before this
 };
 
 }  // namespace coppice::ui

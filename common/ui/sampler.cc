@@ -64,13 +64,17 @@ void CountCpu(LoadCounters& counters) {
 
 struct Sampler::Job {
   io::Loop& home;
-  bool with_proxies;
+  FiguresRequest request;
   Done done;
   Sample sample{};
 };
 
-Sampler::Sampler(NodeId self, std::int64_t started_us, const metrics::Registry& metrics)
-    : self_(self), started_us_(started_us), metrics_(metrics) {}
+Sampler::Sampler(NodeId self, std::int64_t started_us, const metrics::Registry& metrics,
+                 const std::set<std::string>& namespaces)
+    : self_(self),
+      started_us_(started_us),
+      metrics_(metrics),
+      namespaces_digest_(namespaces_.AddOwn(namespaces)) {}
 
 void Sampler::AddLoop(io::Loop& loop, Read read, Count count) {
   stages_.emplace_back(loop, std::move(read), std::move(count));
@@ -104,12 +108,12 @@ NodeLoad Sampler::Load(std::size_t seconds) const {
   return window_.Average(seconds);
 }
 
-void Sampler::Take(io::Loop& home, bool with_proxies, Done done) {
+void Sampler::Take(io::Loop& home, FiguresRequest request, Done done) {
   if (++jobs_ > kJobsMax) {
     --jobs_;
     return;
   }
-  auto job = std::make_unique<Job>(Job{home, with_proxies, std::move(done)});
+  auto job = std::make_unique<Job>(Job{home, std::move(request), std::move(done)});
   Figures& own = job->sample.own;
   own.id = self_;
   own.version = BuildVersion();
@@ -118,6 +122,8 @@ void Sampler::Take(io::Loop& home, bool with_proxies, Done done) {
   own.errors = metrics_.Total("coppice_request_errors_total");
   own.merged_reads = metrics_.Total("coppice_proxy_coalesced_total");
   own.queued_reads = metrics_.Total("coppice_proxy_held_total");
+  own.namespaces_digest = namespaces_digest_;
+  namespaces_.Offer(namespaces_digest_, job->request, job->sample);
   AddGaugeFigures(metrics_, own);
   Visit(0, std::move(job));
 }
@@ -136,7 +142,7 @@ void Sampler::Visit(std::size_t index, std::unique_ptr<Job> job) {
       job->sample.own.load = Load();
       job->sample.own.unready = WhyUnready(http_);
     }
-    if (stage.read) stage.read(job->sample, job->with_proxies);
+    if (stage.read) stage.read(job->sample, job->request);
     Visit(index + 1, std::move(job));
   });
 }
@@ -167,7 +173,7 @@ void SendSample(io::Connection& connection, const Sample& sample) {
   SendFrame(connection, io::kFiguresFrame, EncodeSample(sample));
 }
 
-void RequestFigures(io::Connection& connection, FiguresRequest request) {
+void RequestFigures(io::Connection& connection, const FiguresRequest& request) {
   SendFrame(connection, io::kFiguresRequestFrame, EncodeFiguresRequest(request));
 }
 

@@ -8,6 +8,8 @@
 #include <memory>
 #include <mutex>
 #include <optional>
+#include <set>
+#include <string>
 #include <utility>
 
 #include "common/api/request_latency.h"
@@ -18,6 +20,7 @@
 #include "common/io/transport/transport.h"
 #include "common/rpc/server.h"
 #include "common/ui/figures.h"
+#include "common/ui/namespace_lists.h"
 
 namespace coppice::ui {
 
@@ -27,12 +30,13 @@ namespace coppice::ui {
 class Sampler {
  public:
   // Adds a loop's part to the sample, on that loop.
-  using Read = std::function<void(Sample& sample, bool with_proxies)>;
+  using Read = std::function<void(Sample& sample, const FiguresRequest& request)>;
   // The same for the load. `times` are those of the loop. One loop sets `cores` to the CPU quota.
   using Count = std::function<void(const LoopFigures& times, LoadCounters& counters)>;
   using Done = std::function<void(Sample sample)>;
 
-  Sampler(NodeId self, std::int64_t started_us, const metrics::Registry& metrics);
+  Sampler(NodeId self, std::int64_t started_us, const metrics::Registry& metrics,
+          const std::set<std::string>& namespaces = {});
   ~Sampler() { *alive_ = false; }
   Sampler(const Sampler&) = delete;
   Sampler& operator=(const Sampler&) = delete;
@@ -45,7 +49,7 @@ class Sampler {
   NodeLoad Load(std::size_t seconds = LoadWindow::kIntervals) const;
   // Calls `done` later on `home`, which is the caller's loop. While a hung loop holds up many
   // samples, further ones are dropped. Thread: any loop's.
-  void Take(io::Loop& home, bool with_proxies, Done done);
+  void Take(io::Loop& home, FiguresRequest request, Done done);
 
  private:
   struct Stage {
@@ -67,6 +71,8 @@ class Sampler {
   const NodeId self_;
   const std::int64_t started_us_;
   const metrics::Registry& metrics_;
+  NamespaceLists namespaces_;  // constant after construction
+  const std::uint64_t namespaces_digest_;
   std::deque<Stage> stages_;
   rpc::HttpHandler http_;  // null until Start
   mutable std::mutex window_mutex_;
@@ -82,6 +88,6 @@ std::uint64_t CountOf(const metrics::Histogram& histogram);
 // Sends frame kFigures, unless the peer has stopped reading.
 void SendSample(io::Connection& connection, const Sample& sample);
 // Sends frame kFiguresRequest on the same condition.
-void RequestFigures(io::Connection& connection, FiguresRequest request);
+void RequestFigures(io::Connection& connection, const FiguresRequest& request);
 
 }  // namespace coppice::ui

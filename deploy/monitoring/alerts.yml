@@ -236,6 +236,14 @@ groups:
         annotations:
           summary: The cluster of {{ $labels.job }} is limited by its {{ $labels.resource }}.
           description: coppicectl cluster says what to change, and whether more nodes would help.
+      # Only the leader reports overlaps. Tenants can read metrics, so they do not name the namespaces.
+      - alert: CoppiceNamespacesOverlap
+        expr: max by (job) (max_over_time(coppice_cluster_namespace_overlaps[2m])) > 0
+        for: 5m
+        labels: {severity: critical}
+        annotations:
+          summary: A namespace of {{ $labels.job }} contains another, so one tenant can read and delete the other's keys.
+          description: coppicectl cluster names the pair and its nodes. End the outer namespace with a separator, and move its keys.
       - alert: CoppiceSlowReads
         expr: histogram_quantile(0.99, rate(coppice_request_seconds_bucket{method="Range"}[5m])) > 0.25
         for: 10m

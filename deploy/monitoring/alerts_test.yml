@@ -514,6 +514,22 @@ tests:
               description: coppicectl cluster says what to change, and whether more nodes would help.
       - {alertname: CoppiceClusterLimited, eval_time: 30m}
 
+  - name: overlapping namespaces across an election, until they are fixed
+    interval: 1m
+    input_series:
+      - {series: 'coppice_cluster_namespace_overlaps{job="coppice", instance="a"}', values: '1x2 0x17'}
+      - {series: 'coppice_cluster_namespace_overlaps{job="coppice", instance="b"}', values: '0x3 1x6 0x9'}
+    alert_rule_test:
+      - {alertname: CoppiceNamespacesOverlap, eval_time: 4m}
+      - alertname: CoppiceNamespacesOverlap
+        eval_time: 7m
+        exp_alerts:
+          - exp_labels: {job: coppice, severity: critical}
+            exp_annotations:
+              summary: A namespace of coppice contains another, so one tenant can read and delete the other's keys.
+              description: coppicectl cluster names the pair and its nodes. End the outer namespace with a separator, and move its keys.
+      - {alertname: CoppiceNamespacesOverlap, eval_time: 15m}
+
   - name: many queued reads, but not a few
     interval: 1m
     input_series:

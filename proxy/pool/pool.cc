@@ -296,7 +296,7 @@ void Pool::OnFrame(links::Backend& backend, const io::Frame& frame) {
   if (found == nullptr) return;
   Entry& entry = *found;
   if (frame.type == io::kFiguresRequestFrame) {
-    if (on_figures_request_) on_figures_request_(entry.connection);
+    if (on_figures_request_) on_figures_request_(entry.connection, frame.payload);
     return;
   }
   switch (frame.type) {

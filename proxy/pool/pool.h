@@ -80,9 +80,8 @@ class Pool final : public links::Backend::Observer, private links::Lookout::Owne
   void Follow(const links::Affiliation& cluster);
   void SetWatches(WatchEvents* watches) { watches_ = watches != nullptr ? watches : &no_watches_; }
   // Called when a backend asks for the status page's figures, with io::Connection::id().
-  void SetOnFiguresRequest(std::function<void(std::uint64_t connection)> call) {
-    on_figures_request_ = std::move(call);
-  }
+  using OnFiguresRequest = std::function<void(std::uint64_t connection, std::string_view request)>;
+  void SetOnFiguresRequest(OnFiguresRequest call) { on_figures_request_ = std::move(call); }
 
   io::Ticker& ticker() { return ticker_; }
   // Whether every backend serves, has no request, and cannot become silent during one rest.
@@ -190,7 +189,7 @@ class Pool final : public links::Backend::Observer, private links::Lookout::Owne
   Dialer dialer_;
   ExtraLinks extras_;
   WatchPlacement placement_;
-  std::function<void(std::uint64_t connection)> on_figures_request_;
+  OnFiguresRequest on_figures_request_;
   metrics::Counter* watch_dials_ = nullptr;
   metrics::Counter* let_go_ = nullptr;
   Term term_;

@@ -39,11 +39,13 @@ void TopService::Top(const api::Request& request, std::unique_ptr<api::Replier> 
   if (waiting_.size() == kTopCallsMax) {
     return replier->Fail(api::ToStatus(api::EtcdError::kRequestTooManyRequests));
   }
-  waiting_.emplace_back(request.method, std::move(replier));
+  const bool root = state_.AccessOf(state_.view(), request).CheckRoot() == mvcc::Error::kNone;
+  waiting_.push_back({request.method, root, std::move(replier)});
   if (waiting_.size() == 1) poll_();
 }
 
-void TopService::Answer(const ui::ClusterUsage& cluster, const std::string& report) {
+void TopService::Answer(const ui::Gatherer::Round& round) {
+  const ui::ClusterUsage& cluster = round.usage;
   const auto& rankings = cluster.usage.rankings;
   coppice::TopResponse response;
   SetLoad(cluster.usage.total, *response.mutable_total());
@@ -54,9 +56,9 @@ void TopService::Answer(const ui::ClusterUsage& cluster, const std::string& repo
   response.set_nodes(cluster.nodes);
   for (const std::string& name : cluster.missing) response.add_missing_nodes(name);
   coppice::ClusterStatusResponse status;
-  status.set_report(report);
   const api::Served served = ServedBy(*state_.facts());
-  for (const auto& [method, replier] : std::exchange(waiting_, {})) {
+  for (const auto& [method, root, replier] : std::exchange(waiting_, {})) {
+    if (method != api::Method::kTop) status.set_report(round.Json(root));
     method == api::Method::kTop ? Reply(*replier, response, served)
                                 : Reply(*replier, status, served);
   }

@@ -8,7 +8,7 @@
 #include "common/api/node.h"
 #include "common/node/requests/state_access.h"
 #include "common/node/services/method_table.h"
-#include "common/ui/top.h"
+#include "common/ui/gatherer.h"
 
 namespace coppice::node {
 
@@ -21,13 +21,19 @@ class TopService {
   void Register(MethodTable& table);
   // Before the loop runs. Each call of `poll` is followed by one of Answer.
   void SetPoll(std::function<void()> poll) { poll_ = std::move(poll); }
-  void Answer(const ui::ClusterUsage& cluster, const std::string& report);
+  void Answer(const ui::Gatherer::Round& round);
   void Top(const api::Request& request, std::unique_ptr<api::Replier> replier);
 
  private:
+  struct Call {
+    api::Method method;
+    bool root;
+    std::unique_ptr<api::Replier> replier;
+  };
+
   StateAccess& state_;
   std::function<void()> poll_;
-  std::vector<std::pair<api::Method, std::unique_ptr<api::Replier>>> waiting_;
+  std::vector<Call> waiting_;
 };
 
 }  // namespace coppice::node

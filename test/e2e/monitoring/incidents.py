@@ -104,6 +104,38 @@ def cluster_shows_problems(nodes):
     assert [line.split()[0] for line in done.stdout.splitlines()] == ["NAME", "voter", "proxy"], done
 
 
+def overlapping_namespaces_are_a_problem(nodes):
+    voter, proxy, peer = start(nodes)
+    page = url()
+    tenant = nodes.start("proxy", "a", upstream=peer, namespace="/team-a", listen_metrics_urls=page)
+    network.serves(tenant, *(nodes.start("proxy", name, upstream=peer, namespace=prefix)
+                             for name, prefix in (("ab", "/team-ab"), ("nested", "/team-a/b/"))))
+    named = 'Namespaces overlap: "/team-a" at a contains "/team-ab" at ab. Clients'
+    unnamed = "A namespace at a contains one at ab. Clients"
+
+    def overlaps():
+        return Scrape(voter.removeprefix("http://")).sum("coppice_cluster_namespace_overlaps")
+
+    def page_data(headers=None):
+        return gateway.request(page.removeprefix("http://"), "/ui/data", {}, headers=headers).json()
+    eventually(lambda: named in coppicectl.run(proxy, "cluster").stderr)
+    eventually(lambda: overlaps() == 1)
+    assert "team" not in eventually(lambda: unnamed in (text := str(page_data())) and text)
+    assert coppicectl.json(tenant, "cluster")["problems"] == []
+    network.add_root(voter)
+    coppicectl(voter, "user", "add", "ann:pw")
+    etcdctl(voter, "auth", "enable")
+    eventually(lambda: named in coppicectl.run(proxy, "--user=root:pw", "cluster").stderr)
+    assert "team" not in eventually(
+        lambda: unnamed in (said := coppicectl.run(proxy, "--user=ann:pw", "cluster").stderr) and said)
+    for user in ("root", "ann"):
+        login = {"Authorization": gateway.call(proxy, "auth/authenticate", {"name": user, "password": "pw"})["token"]}
+        problems = eventually(lambda: page_data(login).get("problems"))
+        assert ("/team-ab" in str(problems)) == (user == "root"), problems
+    nodes.stop("ab")
+    eventually(lambda: overlaps() == 0)
+
+
 def cluster_needs_no_leader(nodes):
     voter, proxy, peer = start(nodes)
     network.serves(nodes.start("learner", "learner", upstream=peer))
@@ -189,7 +221,8 @@ def main():
     results.each((large_deletes_are_logged, large_deletes_are_logged_while_attached, timeouts_count_as_errors,
                   cluster_shows_problems, cluster_needs_no_leader, cluster_tells_unready_from_unreachable,
                   cluster_explains_a_login_without_a_quorum, cluster_shows_utilization_without_a_metrics_port,
-                  cluster_shows_the_alarms_of_etcd, a_pause_of_the_quorum_loses_no_node),
+                  cluster_shows_the_alarms_of_etcd, a_pause_of_the_quorum_loses_no_node,
+                  overlapping_namespaces_are_a_problem),
                  through=network.run)
     return results.close()
 
