@@ -167,7 +167,8 @@ void CheckDecoders(std::string_view bytes) {
                                        replica::EncodeClusterVersion);
   CheckStable<replica::VersionDelta>(bytes, replica::DecodeVersionDelta,
                                      replica::EncodeVersionDelta);
-  CheckStable<ui::Sample>(bytes, ui::DecodeSample, ui::EncodeSample);
+  CheckStable<ui::Sample>(bytes, ui::DecodeSample,
+                          [](const ui::Sample& sample) { return sample.SerializeAsString(); });
   CheckStable<replica::Lineage>(bytes, replica::DecodeLineage, [](const replica::Lineage& lineage) {
     return EncodeLineage(lineage);
   });
@@ -313,9 +314,10 @@ std::vector<std::string> Seeds() {
   state.id = NodeId(5);
   state.staleness = 77;
   ui::Sample figures;
-  figures.own.state = state;
-  figures.own.loops.push_back({3, 4});
-  figures.proxies.push_back(figures.own);
+  figures.mutable_own()->mutable_state()->set_id(5);
+  figures.mutable_own()->add_loop_times(3);
+  *figures.add_proxies() = figures.own();
+  figures.add_namespaces()->add_names("/a");
   const std::string odd(1, '\1');
   const std::string even(1, '\0');
   const std::string lead = std::string("\0\0\0\0", 4) + "\4\1";
@@ -331,7 +333,7 @@ std::vector<std::string> Seeds() {
       odd + replica::EncodeRegistryFollow({7, false, true, "p1"}),
       odd + replica::EncodeVersionDelta({{NodeId(1), replica::NodeVersion{kOwnVersion, true}}}),
       odd + replica::EncodeClusterVersion({.term = Term(1), .nodes = {{NodeId(1), kOwnVersion}}}),
-      odd + ui::EncodeSample(figures),
+      odd + figures.SerializeAsString(),
       odd + EncodeStampEntry({{1000, 7, true}, {"source", "", "c"}}),
       odd + EncodeStampRow({{33, 1000, false, "source", "u"}, {35, 1001, true, "source", "u"}}),
       odd + replica::EncodeLeasedPrefixes(*replica::ListOf({"a/", "b\xff", "\xff"})),

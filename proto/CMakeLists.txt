@@ -6,6 +6,7 @@
 #                       "etcd/rpc.grpc.pb.h".
 #   coppice_control     the control messages between nodes. Link it privately, and include
 #                       "control.pb.h" only in source files.
+#   coppice_report      the nodes' figures and the report of the cluster, with reflection for its JSON.
 
 find_package(Protobuf REQUIRED)
 find_program(GRPC_CPP_PLUGIN grpc_cpp_plugin REQUIRED)
@@ -46,15 +47,17 @@ foreach(name IN LISTS services)
     VERBATIM)
   list(APPEND service_sources "${generated}/${name}.grpc.pb.cc")
 endforeach()
-add_custom_command(
-  OUTPUT "${generated}/control.pb.cc" "${generated}/control.pb.h"
-  COMMAND protobuf::protoc "--proto_path=${CMAKE_CURRENT_SOURCE_DIR}" "--cpp_out=${generated}"
-          "${CMAKE_CURRENT_SOURCE_DIR}/control.proto"
-  DEPENDS control.proto
-  VERBATIM)
+foreach(name control report)
+  add_custom_command(
+    OUTPUT "${generated}/${name}.pb.cc" "${generated}/${name}.pb.h"
+    COMMAND protobuf::protoc "--proto_path=${CMAKE_CURRENT_SOURCE_DIR}" "--cpp_out=${generated}"
+            "${CMAKE_CURRENT_SOURCE_DIR}/${name}.proto"
+    DEPENDS ${name}.proto
+    VERBATIM)
+endforeach()
 # For clang-tidy, which needs the headers but no object code.
 add_custom_target(coppice_proto_headers
-  DEPENDS ${message_sources} ${service_sources} "${generated}/control.pb.cc")
+  DEPENDS ${message_sources} ${service_sources} "${generated}/control.pb.cc" "${generated}/report.pb.cc")
 
 # All messages by name, for those who make them of JSON (common/api/http/gateway): the lite runtime knows no
 # names.
@@ -84,6 +87,10 @@ target_link_libraries(coppice_proto
 add_library(coppice_control STATIC EXCLUDE_FROM_ALL "${generated}/control.pb.cc")
 target_include_directories(coppice_control SYSTEM PUBLIC "${generated}")
 target_link_libraries(coppice_control PRIVATE coppice_generated_flags PUBLIC protobuf::libprotobuf-lite)
+
+add_library(coppice_report STATIC EXCLUDE_FROM_ALL "${generated}/report.pb.cc")
+target_include_directories(coppice_report SYSTEM PUBLIC "${generated}")
+target_link_libraries(coppice_report PRIVATE coppice_generated_flags PUBLIC protobuf::libprotobuf)
 
 add_library(coppice_proto_grpc STATIC ${service_sources})
 target_compile_options(coppice_proto_grpc PRIVATE ${COPPICE_TOOL_FLAGS})  # no server links it

@@ -39,8 +39,7 @@ StatusPage::StatusPage(Proxy& proxy, NodeId self, const process::CommonFlags& fl
                process::NamespacesOf(flags)) {
   for (int i = 0; i < proxy.runtime().io_count(); ++i) {
     sampler_.AddLoop(
-        proxy.loop(i).loop(),
-        [this, i](ui::Sample& sample, const ui::FiguresRequest&) { ReadLoop(i, sample.own); },
+        proxy.loop(i).loop(), [this, i](ui::Sampler::Draft& draft) { ReadLoop(i, draft); },
         [this, i](const ui::LoopFigures& times, ui::LoadCounters& counters) {
           CountLoop(i, times, counters);
         });
@@ -56,7 +55,7 @@ void StatusPage::Start(metrics::Registry& registry) {
   registry.AddGauge(
       "coppice_busy_ratio",
       "Recent mean utilization of the I/O loops, or that of the CPUs or the CPU quota", {},
-      [this] { return static_cast<double>(sampler_.Load(1).mean) / 100; });
+      [this] { return static_cast<double>(sampler_.Load(1).mean()) / 100; });
 }
 
 void StatusPage::CountLoop(int index, const ui::LoopFigures& times, ui::LoadCounters& counters) {
@@ -92,23 +91,23 @@ void StatusPage::AnnounceStop(std::function<void()> done) {
   stop_notice_.emplace(first.loop(), first.transport(), MakeRoster({}), std::move(done));
 }
 
-void StatusPage::ReadLoop(int index, ui::Figures& own) const {
+void StatusPage::ReadLoop(int index, ui::Sampler::Draft& draft) const {
   ProxyLoop& loop = proxy_.loop(index);
+  ui::Figures& own = *draft.sample.mutable_own();
   if (index == 0) {
-    replica::NodeState& state = own.state.emplace();
-    state.id = self_;
-    state.role = NodeRole::kProxy;
-    state.ready = loop.ready();
-    state.draining = loop.draining();
-    state.alarms = loop.pool().alarms();
-    proxy_.certificates().Describe(own.invalid_certificates, own.due_certificates);
+    ui::State& state = *own.mutable_state();
+    state.set_id(self_.value());
+    state.set_role(ui::PROXY);
+    state.set_ready(loop.ready());
+    state.set_draining(loop.draining());
+    state.set_alarms(loop.pool().alarms());
+    ui::AddCertificates(proxy_.certificates(), own);
   }
-  const auto& latency = loop.edge_metrics().latency().histograms();
-  for (std::size_t kind = 0; kind < latency.size(); ++kind) own.AddLatency(kind, latency[kind]);
-  if (!own.usage) own.usage.emplace();
-  own.usage->Add(loop.meter().Report());
-  own.watchers += loop.watches().watchers();
-  own.subscriptions += loop.watches().subscriptions() - loop.watches().feeds().fed();
+  ui::AddLatency(loop.edge_metrics().latency().histograms(), own);
+  draft.usage.Add(loop.meter().Report());
+  own.set_watchers(own.watchers() + loop.watches().watchers());
+  own.set_subscriptions(own.subscriptions() + loop.watches().subscriptions() -
+                        loop.watches().feeds().fed());
 }
 
 void StatusPage::SendFigures(std::uint64_t connection, std::string_view request) {

@@ -34,7 +34,7 @@ class StatusPage {
 
  private:
   // These run on the loop that they read.
-  void ReadLoop(int index, ui::Figures& own) const;
+  void ReadLoop(int index, ui::Sampler::Draft& draft) const;
   void CountLoop(int index, const ui::LoopFigures& times, ui::LoadCounters& counters);
   void SendFigures(std::uint64_t connection, std::string_view request);
   ui::Roster MakeRoster(replica::Registration own) const;

@@ -19,12 +19,12 @@ coppice_library(ctl
     history/undo_command.cc history/writer.cc
     history/times.cc history/watch_batches.cc backup_output.cc backup_source.cc
     archive/archived_history.cc archive/open_archive.cc archive/scratch_directory.cc
-    offline/overlay_engine.cc offline/replay_log.cc offline/stopped_node.cc input_text.cc
+    offline/overlay_engine.cc offline/replay_log.cc offline/stopped_node.cc input_text.cc cluster_summary.cc
     # These use nlohmann::json, which is compiled once if they share a unity source.
-    cluster_problems.cc du_command.cc printer_json.cc top_text.cc history/diff_command.cc
+    du_command.cc printer_json.cc top_text.cc history/diff_command.cc
     history/history_command.cc history/summary.cc archive/archive_commands.cc
   DEPS client archive_s3 backup process mvcc_rocksdb state wal disk base nlohmann_json::nlohmann_json absl::strings
-       io OpenSSL::SSL)
+       io ui_json OpenSSL::SSL)
 
 # Loading the shared libraries of gRPC, Protobuf and Abseil takes longer than a request, so their
 # archives are linked where Debian has them. A process must have one copy of each: the group resolves
@@ -54,7 +54,7 @@ target_compile_options(coppicectl PRIVATE ${COPPICE_TOOL_FLAGS})
 coppice_test(ctl_test
   SOURCES flags_test.cc printer_test.cc requests_test.cc text_test.cc unused_flags_test.cc
           catalog_test.cc discovery_test.cc progress_bar_test.cc watch_test.cc write_load_test.cc
-          attach_text_test.cc cluster_problems_test.cc printer_output_test.cc
+          attach_text_test.cc cluster_summary_test.cc printer_output_test.cc
           top_text_test.cc history/plan_test.cc history/space_budget_test.cc history/times_test.cc
           offline/overlay_engine_test.cc
   DEPS ctl)

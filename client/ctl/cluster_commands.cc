@@ -1,19 +1,21 @@
 #include <fmt/format.h>
-#include <fmt/ranges.h>
 #include <unistd.h>
 
 #include <algorithm>
+#include <atomic>
 #include <chrono>
 #include <cstdio>
-#include <nlohmann/json.hpp>
+#include <functional>
+#include <future>
 #include <thread>
 
-#include "client/ctl/cluster_problems.h"
+#include "client/ctl/cluster_summary.h"
 #include "client/ctl/command.h"
 #include "client/ctl/requests.h"
 #include "client/ctl/server_metrics.h"
 #include "client/ctl/unused_flags.h"
 #include "common/base/printable.h"
+#include "common/ui/report_json.h"
 #include "etcd/health.grpc.pb.h"
 
 namespace coppice::ctl {
@@ -57,6 +59,135 @@ class MemberListCommand final : public Command {
   std::string consistency_;
 };
 
+// Calls `probe` for the nodes side by side, so that all hung ones together cost one timeout.
+NodeProbes ProbeAll(const coppice::ClusterStatusResponse& status, const ui::ClusterReport& report,
+                    const std::function<void(NodeProbe&)>& probe) {
+  constexpr std::size_t kThreadsMax = 64;
+  NodeProbes probes;
+  std::vector<NodeProbe*> queue;
+  for (const coppice::Node& node : status.nodes()) {
+    if (node.id() == status.member_id() || !ShouldProbe(node, report)) continue;
+    const auto [added, is_new] = probes.emplace(node.id(), NodeProbe{node});
+    if (is_new) queue.push_back(&added->second);
+  }
+  std::atomic<std::size_t> next = 0;
+  std::vector<std::jthread> threads;
+  while (threads.size() < std::min(queue.size(), kThreadsMax)) {
+    threads.emplace_back([&] {
+      for (std::size_t i = next++; i < queue.size(); i = next++) probe(*queue[i]);
+    });
+  }
+  threads.clear();
+  return probes;
+}
+
+void ProbeHealth(const Session& session, NodeProbe& probe) {
+  grpc::health::v1::HealthCheckResponse health;
+  const auto check = [](const Stubs& stubs, grpc::ClientContext& call, auto& out) {
+    return grpc::health::v1::Health::NewStub(stubs.channel)->Check(&call, {}, &out);
+  };
+  probe.answers = session.CallAt(probe.row.client_urls(0), health, check).ok();
+  probe.row.set_healthy(health.status() == grpc::health::v1::HealthCheckResponse::SERVING);
+  probe.row.set_requests_per_second(-1);
+}
+
+void ProbeNode(const Session& session, std::uint64_t cluster_id, NodeProbe& probe) {
+  if (probe.row.role() == coppice::Node::PROXY) return ProbeHealth(session, probe);
+  coppice::ClusterStatusResponse own;
+  const client::CallResult called =
+      session.CallAt(probe.row.client_urls(0), Kind::kRead, own,
+                     [](const Stubs& stubs, grpc::ClientContext& call, auto& out) {
+                       return stubs.admin->ClusterStatus(&call, {}, &out);
+                     });
+  // A learner refuses the call until it has the cluster's data.
+  if (called.reached && called.status.code() == StatusCode::kUnavailable) {
+    return ProbeHealth(session, probe);
+  }
+  if (!called.ok()) return;
+  // A voter keeps its member ID through --force-new-cluster.
+  if (own.cluster_id() != cluster_id) probe.other_cluster = own.cluster_id();
+  probe.answers = own.member_id() == probe.row.id();
+  for (const coppice::Node& row : own.nodes()) {
+    if (row.id() == probe.row.id()) probe.row = row;
+  }
+}
+
+// Leaves `report` as it is if the server sends none.
+bool FetchReport(Session& session, ui::ClusterReport& report) {
+  coppice::ClusterStatusRequest request;
+  request.set_report_only(true);
+  coppice::ClusterStatusResponse reply;
+  const Outcome failed = session.Call(
+      Kind::kRead, reply, [&](const Stubs& stubs, grpc::ClientContext& call, auto& out) {
+        return stubs.admin->ClusterStatus(&call, request, &out);
+      });
+  std::optional<ui::ClusterReport> parsed = failed ? std::nullopt : ui::ParseReport(reply.report());
+  if (parsed) report = std::move(*parsed);
+  return parsed.has_value();
+}
+
+// The server takes three seconds to tell a silent node from one that it is still connecting to, and
+// only while it is polled. The probes use that time.
+NodeProbes PollAndProbe(Session& session, const coppice::ClusterStatusResponse& status,
+                        ui::ClusterReport& report) {
+  constexpr int kPollsMax = 6;
+  constexpr std::chrono::milliseconds kPollInterval(850);
+  bool reports = FetchReport(session, report);
+  const ui::ClusterReport first = report;
+  const std::shared_future<NodeProbes> probes = std::async(std::launch::async, [&] {
+    return ProbeAll(status, first,
+                    [&](NodeProbe& probe) { ProbeNode(session, status.cluster_id(), probe); });
+  });
+  for (int polls = 1; reports; ++polls) {
+    const auto next = std::chrono::steady_clock::now() + kPollInterval;
+    const bool probed = probes.wait_until(next) == std::future_status::ready;
+    if (probed && (polls >= kPollsMax || IsSettled(report, first, probes.get()))) break;
+    std::this_thread::sleep_until(next);
+    reports = FetchReport(session, report);
+  }
+  return probes.get();
+}
+
+// These two are for etcd, and for a listener with a namespace, which both lack ClusterStatus.
+Outcome ListAsEtcd(Context& context, coppice::ClusterStatusResponse& status) {
+  etcdserverpb::MemberListResponse members;
+  if (Outcome failed = ListMembers(context, false, members)) return failed;
+  status.set_cluster_id(members.header().cluster_id());
+  for (const auto& member : members.members()) {
+    coppice::Node& node = *status.add_nodes();
+    node.set_name(member.name());
+    node.set_id(member.id());
+    node.set_role(member.islearner() ? coppice::Node::LEARNER : coppice::Node::VOTER);
+    *node.mutable_client_urls() = member.clienturls();
+    node.set_staleness_us(-1);
+    node.set_requests_per_second(-1);
+  }
+  return {};
+}
+
+NodeProbes ProbeAsEtcd(const Session& session, const coppice::ClusterStatusResponse& status) {
+  NodeProbes probes = ProbeAll(status, {}, [&session](NodeProbe& probe) {
+    etcdserverpb::StatusResponse own;
+    const auto ask = [](const Stubs& stubs, grpc::ClientContext& call, auto& out) {
+      return stubs.maintenance->Status(&call, {}, &out);
+    };
+    coppice::Node& row = probe.row;
+    probe.answers = session.CallAt(row.client_urls(0), own, ask).ok();
+    row.set_healthy(probe.answers);
+    row.set_is_leader(own.leader() == row.id());
+    row.set_term(own.raftterm());
+    row.set_revision(own.header().revision());
+    row.set_applied_index(own.raftappliedindex());
+    row.set_lag_entries(std::max(own.raftindex(), row.applied_index()) - row.applied_index());
+  });
+  std::uint64_t furthest = 0;
+  for (const auto& [id, probe] : probes) {
+    furthest = std::max(furthest, probe.row.applied_index() + probe.row.lag_entries());
+  }
+  for (auto& [id, probe] : probes) probe.row.set_lag_entries(furthest - probe.row.applied_index());
+  return probes;
+}
+
 class ClusterCommand final : public Command {
  public:
   std::string name() const override { return "cluster"; }
@@ -77,19 +208,20 @@ class ClusterCommand final : public Command {
           unknown = status.error_code() == grpc::StatusCode::UNIMPLEMENTED;
           return status;
         });
-    if (failed && unknown) failed = AskEach(context, reply);
+    if (failed && unknown) failed = ListAsEtcd(context, reply);
     if (failed && !context.options.credentials.user.empty())
       PrintUnreadyEndpoints(context, *failed);
     if (failed) return failed;
     Sort(reply);
-    const std::string report = unknown ? "" : FetchReport(context);
-    const std::optional<ClusterFindings> reported = ParseFindings(report);
-    ClusterFindings findings = reported.value_or(ClusterFindings());
-    if (!unknown) AskOthers(context, reply, findings);
-    if (!unknown && !reported) {
-      findings.problems.emplace_back("Only alarms were checked: the server sent no report.");
+    ui::ClusterReport report;
+    const NodeProbes probes = unknown ? ProbeAsEtcd(context.session, reply)
+                                      : PollAndProbe(context.session, reply, report);
+    ClusterFindings findings = Summarize(report, probes, reply);
+    if (report.nodes().empty()) {
+      if (!unknown)
+        findings.problems.emplace_back("Only alarms were checked: the server sent no report.");
+      AddAlarms(context, findings.problems);
     }
-    if (!reported) AddAlarms(context, findings.problems);
     for (const std::string& problem : findings.problems) reply.add_problems(problem);
     failed = context.printer.Cluster(reply, findings);
     if (!failed && context.options.write_out != "json") PrintFindings(reply, findings);
@@ -123,28 +255,9 @@ class ClusterCommand final : public Command {
           fmt::format("{} is unready: {}", Printable(node.name()), findings.unready.at(node.id())));
     }
     if (!utilization_ && findings.verdict.empty() && isatty(STDERR_FILENO) == 0) return;
-    print(findings.UtilizationLine());
+    print(UtilizationLine(findings));
     std::ranges::for_each(findings.caveats, print);
     if (!findings.verdict.empty()) print(findings.verdict);
-  }
-
-  // The server takes three seconds to tell a silent node from one that it is still connecting to.
-  // Empty if the server has no report.
-  static std::string FetchReport(Context& context) {
-    constexpr int kPollsMax = 5;
-    coppice::ClusterStatusRequest request;
-    request.set_report_only(true);
-    for (int polls = 1;; ++polls) {
-      coppice::ClusterStatusResponse reply;
-      const Outcome failed = context.session.Call(
-          Kind::kRead, reply, [&](const Stubs& stubs, grpc::ClientContext& call, auto& out) {
-            return stubs.admin->ClusterStatus(&call, request, &out);
-          });
-      if (failed) return "";
-      const bool settled = reply.report().find(R"("contact":"connecting")") == std::string::npos;
-      if (settled || polls == kPollsMax) return reply.report();
-      std::this_thread::sleep_for(std::chrono::milliseconds(850));
-    }
   }
 
   static void AddAlarms(Context& context, std::vector<std::string>& problems) {
@@ -159,163 +272,6 @@ class ClusterCommand final : public Command {
                                      etcdserverpb::AlarmType_Name(alarm.alarm()),
                                      alarm.memberid()));
     }
-  }
-
-  // A node knows only its own figures, so each row is what its node says of itself, but for the lag
-  // of which it has not heard. Afterwards, `findings.unready` has the nodes that answer but are not
-  // ready.
-  static void AskOthers(Context& context, coppice::ClusterStatusResponse& reply,
-                        ClusterFindings& findings) {
-    std::vector<coppice::Node*> unanswered;
-    for (coppice::Node& node : *reply.mutable_nodes()) {
-      const bool proxy = node.role() == coppice::Node::PROXY;
-      if (proxy) node.set_requests_per_second(-1);
-      const std::size_t problems_before = findings.problems.size();
-      bool answers = node.id() == reply.member_id();
-      answers = answers || FillJoiningRow(findings, node);
-      if (!answers && !node.client_urls().empty())
-        answers =
-            proxy ? AskHealth(context, node) : AskRow(context, reply.cluster_id(), node, findings);
-      if (answers) node.set_lag_entries(std::max(node.lag_entries(), findings.LagOf(node.id())));
-      if (!answers) {
-        findings.unready.erase(node.id());
-        if (findings.problems.size() == problems_before) unanswered.push_back(&node);
-      } else if (!node.healthy() || findings.unready.contains(node.id())) {
-        node.set_healthy(false);
-        findings.unready.emplace(node.id(), "its /readyz gives the reason");
-      }
-      if (!answers || !findings.unreachable_at.contains(node.id())) continue;
-      node.set_healthy(false);
-      findings.problems.push_back(
-          fmt::format("Peer URL unreachable: {} answers clients, but not at {}. Check its "
-                      "--advertise-peer-urls.",
-                      Printable(node.name()), findings.unreachable_at.at(node.id())));
-    }
-    if (!unanswered.empty()) FillFromReport(FetchReport(context), unanswered, findings);
-  }
-
-  // A client URL may be valid only on another network, as with containers or a forwarded port.
-  // `report` must be newer than the failed calls, or it could vouch for a node that has just died.
-  static void FillFromReport(const std::string& report, const std::vector<coppice::Node*>& nodes,
-                             ClusterFindings& findings) {
-    const std::optional<ClusterFindings> fresh = ParseFindings(report);
-    if (!fresh) return;
-    std::vector<std::string> names;
-    try {
-      const nlohmann::json rows = nlohmann::json::parse(report).at("nodes");
-      for (coppice::Node* node : nodes) {
-        const std::string id = fmt::format("{:x}", node->id());
-        const auto row = std::find_if(rows.begin(), rows.end(), [&](const nlohmann::json& each) {
-          return each.at("id") == id;
-        });
-        if (row == rows.end() || row->at("contact") != "ok" || !row->contains("state")) continue;
-        const nlohmann::json& state = row->at("state");
-        if (node->role() != coppice::Node::PROXY) {
-          node->set_is_leader(state.at("leader") == id);
-          node->set_term(state.at("term").get<std::uint64_t>());
-          node->set_revision(state.at("revision").get<std::int64_t>());
-          node->set_applied_index(state.at("applied").get<std::uint64_t>());
-          node->set_lag_entries(fresh->LagOf(node->id()));
-          node->set_staleness_us(state.at("staleness_us").get<std::int64_t>());
-        }
-        node->set_requests_per_second(-1);
-        const auto unready = fresh->unready.find(node->id());
-        if (unready != fresh->unready.end()) findings.unready.insert(*unready);
-        node->set_healthy(state.at("ready").get<bool>() && !state.at("draining").get<bool>() &&
-                          unready == fresh->unready.end());
-        names.push_back(Printable(node->name()));
-      }
-    } catch (const nlohmann::json::exception&) {
-      findings.problems.emplace_back("Malformed report: Some nodes' health is unknown.");
-    }
-    if (names.empty()) return;
-    findings.caveats.push_back(
-        fmt::format("Client URL not reachable from here: The rows of {} come from the server.",
-                    fmt::join(names, ", ")));
-  }
-
-  // A joining node may be unable to answer clients, or to log them in, until it has the data.
-  static bool FillJoiningRow(const ClusterFindings& findings, coppice::Node& node) {
-    const auto found = findings.joining.find(node.id());
-    if (found == findings.joining.end()) return false;
-    node.set_term(found->second.term);
-    node.set_revision(found->second.revision);
-    node.set_applied_index(found->second.applied);
-    return true;
-  }
-
-  // These two return whether the node answers.
-  static bool AskHealth(Context& context, coppice::Node& node) {
-    grpc::health::v1::HealthCheckResponse health;
-    const Status called = context.session.CallAt(
-        node.client_urls(0), health, [](const Stubs& stubs, grpc::ClientContext& call, auto& out) {
-          return grpc::health::v1::Health::NewStub(stubs.channel)->Check(&call, {}, &out);
-        });
-    node.set_healthy(called.ok() &&
-                     health.status() == grpc::health::v1::HealthCheckResponse::SERVING);
-    return called.ok();
-  }
-
-  static bool AskRow(Context& context, std::uint64_t cluster_id, coppice::Node& node,
-                     ClusterFindings& findings) {
-    coppice::ClusterStatusResponse own;
-    const client::CallResult called =
-        context.session.CallAt(node.client_urls(0), Kind::kRead, own,
-                               [](const Stubs& stubs, grpc::ClientContext& call, auto& out) {
-                                 return stubs.admin->ClusterStatus(&call, {}, &out);
-                               });
-    // A learner refuses the call until it has the cluster's data.
-    if (!called.ok()) {
-      return called.reached && called.status.code() == StatusCode::kUnavailable &&
-             AskHealth(context, node);
-    }
-    // A voter keeps its member ID through --force-new-cluster.
-    if (own.cluster_id() != cluster_id) {
-      findings.problems.push_back(fmt::format(
-          "Another cluster: The address of {} belongs to cluster {:x}, not {:x}. Stop the nodes of "
-          "the wrong one.",
-          Printable(node.name()), own.cluster_id(), cluster_id));
-      return false;
-    }
-    if (own.member_id() != node.id()) return false;
-    for (const coppice::Node& row : own.nodes()) {
-      if (row.id() == node.id()) node = row;
-    }
-    return true;
-  }
-
-  // A server without our own call, such as etcd: what its members say of themselves.
-  static Outcome AskEach(Context& context, coppice::ClusterStatusResponse& reply) {
-    etcdserverpb::MemberListResponse members;
-    if (Outcome failed = ListMembers(context, false, members)) return failed;
-    reply.set_cluster_id(members.header().cluster_id());
-    std::uint64_t furthest = 0;
-    for (const auto& member : members.members()) {
-      coppice::Node& node = *reply.add_nodes();
-      node.set_name(member.name());
-      node.set_id(member.id());
-      node.set_role(member.islearner() ? coppice::Node::LEARNER : coppice::Node::VOTER);
-      *node.mutable_client_urls() = member.clienturls();
-      node.set_staleness_us(-1);
-      node.set_requests_per_second(-1);
-      etcdserverpb::StatusResponse status;
-      if (member.clienturls().empty()) continue;
-      const Status called =
-          context.session.CallAt(member.clienturls(0), status,
-                                 [&](const Stubs& stubs, grpc::ClientContext& call, auto& out) {
-                                   return stubs.maintenance->Status(&call, {}, &out);
-                                 });
-      node.set_healthy(called.ok());
-      node.set_is_leader(called.ok() && status.leader() == member.id());
-      node.set_term(status.raftterm());
-      node.set_revision(status.header().revision());
-      node.set_applied_index(status.raftappliedindex());
-      furthest = std::max({furthest, status.raftappliedindex(), status.raftindex()});
-    }
-    for (coppice::Node& node : *reply.mutable_nodes()) {
-      if (node.healthy()) node.set_lag_entries(furthest - node.applied_index());
-    }
-    return {};
   }
 
   // By tier, then by name, v2 before v10.

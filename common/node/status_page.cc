@@ -20,22 +20,22 @@ namespace {
 
 void AddReadLeaseFigures(const ReadLeaseBoard& board, Time now, ui::Figures& own) {
   const replica::LeasedPrefixes& list = *board.list();
-  own.read_lease_list_version = list.version;
-  own.read_lease_prefixes = list.ranges.size();
-  own.read_lease_duration_us = static_cast<std::uint64_t>(list.duration);
-  own.read_leases_held = static_cast<std::uint64_t>(std::popcount(board.Usable(now)));
+  own.set_read_lease_list_version(list.version);
+  own.set_read_lease_prefixes(list.ranges.size());
+  own.set_read_lease_duration_us(static_cast<std::uint64_t>(list.duration));
+  own.set_read_leases_held(static_cast<std::uint64_t>(std::popcount(board.Usable(now))));
   for (std::size_t slot = 0; slot < list.ranges.size(); ++slot) {
     const replica::PrefixUse use = board.ReadsOf(slot);
-    own.read_lease_local_reads += use.local_reads;
-    own.read_lease_fallback_reads += use.fallback_reads;
+    own.set_read_lease_local_reads(own.read_lease_local_reads() + use.local_reads);
+    own.set_read_lease_fallback_reads(own.read_lease_fallback_reads() + use.fallback_reads);
   }
 }
 
 void AddNonvoters(const replica::Membership& membership, NodeId self, ui::Figures& own) {
   for (const replica::Member& member : membership.members) {
     if (!member.learner && !member.joining) continue;
-    ++own.nonvoters;
-    if (member.id == self) own.nonvoter = 1;
+    own.set_nonvoters(own.nonvoters() + 1);
+    if (member.id == self) own.set_nonvoter(1);
   }
 }
 
@@ -60,10 +60,7 @@ StatusPage::StatusPage(StoreTier& tier, const process::CommonFlags& flags, NodeI
                              [this](NodeId node) { OnStopping(node); });
     tier.io(i).node().top().SetPoll([this, i] { PollForTop(i); });
     sampler_.AddLoop(
-        tier.io(i).loop(),
-        [this, i](ui::Sample& sample, const ui::FiguresRequest& request) {
-          ReadLoop(i, sample, request);
-        },
+        tier.io(i).loop(), [this, i](ui::Sampler::Draft& draft) { ReadLoop(i, draft); },
         [this, i](const ui::LoopFigures&, ui::LoadCounters& counters) { CountLoop(i, counters); });
   }
 }
@@ -84,7 +81,7 @@ void StatusPage::AddLoadGauges(NodeRole role) {
   metrics.AddGauge(
       "coppice_busy_ratio",
       "Recent utilization of the busiest I/O loop, read worker or the usable CPUs", {}, [this] {
-        std::uint64_t percent = sampler_.Load(1).cpu;
+        std::uint64_t percent = sampler_.Load(1).cpu();
         for (int i = 0; i < tier_.io_count(); ++i) {
           percent = std::max<std::uint64_t>(percent, tier_.io(i).figures().busy.load());
         }
@@ -93,13 +90,13 @@ void StatusPage::AddLoadGauges(NodeRole role) {
   for (const ui::WriteStage& stage : ui::kWriteStages) {
     metrics.AddGauge("coppice_write_stage_busy_ratio", "Utilization of the write stage over 5 s",
                      fmt::format(R"(stage="{}")", stage.name), [this, stage] {
-                       return static_cast<double>(sampler_.Load().*stage.busy) / 100;
+                       return static_cast<double>((sampler_.Load().*stage.busy)()) / 100;
                      });
   }
   if (role != NodeRole::kLearner) return;
   metrics.AddGauge("coppice_read_busy_ratio",
                    "Use of the capacity for reads and watches over 5 s, without the write stages",
-                   {}, [this] { return static_cast<double>(sampler_.Load().serving) / 100; });
+                   {}, [this] { return static_cast<double>(sampler_.Load().serving()) / 100; });
 }
 
 void StatusPage::CountLoop(int index, ui::LoadCounters& counters) {
@@ -108,6 +105,7 @@ void StatusPage::CountLoop(int index, ui::LoadCounters& counters) {
   counters.io.push_back({.awake_us = io.figures().busy_us.value()});
   counters.reads += io.requests().reads_received() + ui::CountReads(io.edge_metrics().latency());
   if (index != 0) return;
+  io.event_log().Tick(io.loop().now());
   counters.cores = io.CpuQuota();
   for (std::size_t i = 0; i < worker_us_.size(); ++i) {
     const Micros time = tier_.runtime().host().TakeWorkerTime(ui::kWriteStages[i].name);
@@ -144,40 +142,42 @@ void StatusPage::AnnounceStop(const std::vector<api::Url>& upstreams, std::funct
   stop_notice_.emplace(io.loop(), io.transport(), roster, std::move(done));
 }
 
-void StatusPage::ReadLoop(int index, ui::Sample& sample, const ui::FiguresRequest& request) {
-  IoServices& io = tier_.io(index);
+void StatusPage::ReadProcess(ui::Figures& own) {
+  IoServices& io = tier_.io(0);
   const Facts& facts = *io.node().state().facts();
-  ui::Figures& own = sample.own;
-  if (index == 0) {
-    const Index commit = tier_.core().leader_commit();  // before the view, which then is no older
-    replica::DecodeNodeState(io.StateBytes(), own.state.emplace());
-    own.unapplied_entries = commit - std::min(commit, own.state->applied);
-    own.parent = facts.parent;
-    tier_.certificates().Describe(own.invalid_certificates, own.due_certificates);
-    if (kept_) own.SetKeptStores(kept_());
-    if (archive_) {
-      const ui::ArchiveFigures archive = archive_();
-      own.archive_state = static_cast<std::uint64_t>(archive.state);
-      own.archive_age_us = static_cast<std::uint64_t>(archive.age);
-    }
-    for (const auto& [member, type] : facts.alarms) {
-      if (member == self_) own.own_alarms |= api::BitOf(type);
-    }
-    own.events.assign(io.event_log().events().begin(), io.event_log().events().end());
-    if (facts.membership != nullptr) AddNonvoters(*facts.membership, self_, own);
-    if (facts.read_leases != nullptr) AddReadLeaseFigures(*facts.read_leases, io.loop().now(), own);
+  const std::uint64_t commit = tier_.core().leader_commit().value();  // before the view is read
+  COPPICE_CHECK(own.mutable_state()->ParseFromString(io.StateBytes()));
+  own.set_unapplied_entries(commit - std::min(commit, own.state().applied()));
+  own.set_parent(facts.parent.value());
+  ui::AddCertificates(tier_.certificates(), own);
+  if (kept_) ui::SetKeptStores(kept_(), own);
+  if (archive_) {
+    const ui::ArchiveFigures archive = archive_();
+    own.set_archive_state(static_cast<std::uint64_t>(archive.state));
+    own.set_archive_age_us(static_cast<std::uint64_t>(archive.age));
   }
-  if (own.state) own.state->busy = std::max(own.state->busy, io.figures().busy.load());
-  const auto& latency = io.edge_metrics().latency().histograms();
-  for (std::size_t kind = 0; kind < latency.size(); ++kind) own.AddLatency(kind, latency[kind]);
-  if (!own.usage) own.usage.emplace();
-  own.usage->Add(io.meter().Report());
-  own.forwarded_reads += io.requests().reads_received();
+  for (const auto& [member, type] : facts.alarms) {
+    if (member == self_) own.set_own_alarms(own.own_alarms() | api::BitOf(type));
+  }
+  for (const ui::ClusterEvent& event : io.event_log().events()) ui::AddEvent(event, own);
+  if (facts.membership != nullptr) AddNonvoters(*facts.membership, self_, own);
+  if (facts.read_leases != nullptr) AddReadLeaseFigures(*facts.read_leases, io.loop().now(), own);
+}
+
+void StatusPage::ReadLoop(int index, ui::Sampler::Draft& draft) {
+  IoServices& io = tier_.io(index);
+  ui::Figures& own = *draft.sample.mutable_own();
+  if (index == 0) ReadProcess(own);
+  own.mutable_state()->set_busy(std::max(own.state().busy(), io.figures().busy.load()));
+  ui::AddLatency(io.edge_metrics().latency().histograms(), own);
+  draft.usage.Add(io.meter().Report());
+  own.set_forwarded_reads(own.forwarded_reads() + io.requests().reads_received());
   const std::size_t clients = io.watches().client_watchers();
-  own.watchers += clients;
-  own.subscriptions += std::max(io.watches().hub().watchers(), clients) - clients;
-  if (request.with_proxies)
-    responders_[static_cast<std::size_t>(index)].AddProxies(request, sample);
+  own.set_watchers(own.watchers() + clients);
+  own.set_subscriptions(own.subscriptions() + std::max(io.watches().hub().watchers(), clients) -
+                        clients);
+  if (!draft.request.with_proxies()) return;
+  responders_[static_cast<std::size_t>(index)].AddProxies(draft.request, draft.sample);
 }
 
 void StatusPage::PollForTop(int index) {

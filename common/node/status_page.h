@@ -50,7 +50,8 @@ class StatusPage {
  private:
   void AddLoadGauges(NodeRole role);
   // These run on the I/O loop that they read.
-  void ReadLoop(int index, ui::Sample& sample, const ui::FiguresRequest& request);
+  void ReadLoop(int index, ui::Sampler::Draft& draft);
+  void ReadProcess(ui::Figures& own);  // on the first
   void CountLoop(int index, ui::LoadCounters& counters);
   void PollForTop(int index);
   void OnStopping(NodeId node);

@@ -14,13 +14,18 @@ add_custom_command(
 add_library(ui_files STATIC "${CMAKE_CURRENT_BINARY_DIR}/files.cc")
 target_link_libraries(ui_files PRIVATE coppice_flags)
 
+# coppicectl links only this part.
+coppice_library(ui_json
+  SOURCES report_json.cc
+  DEPS coppice_report base absl::strings nlohmann_json::nlohmann_json)
+
 coppice_library(ui
   SOURCES event_log.cc figures.cc gatherer.cc login.cc page_server.cc report.cc responder.cc sampler.cc top.cc
           stop_notice.cc capacity.cc capacity_metrics.cc load_window.cc node_use.cc page_sessions.cc problems.cc
           namespace_lists.cc
-  DEPS ui_files links api_gateway api load rpc replica io base nlohmann_json::nlohmann_json)
+  DEPS ui_files ui_json links api_gateway api load rpc replica tls io base nlohmann_json::nlohmann_json)
 
 coppice_test(ui_test
-  SOURCES event_log_test.cc figures_test.cc gatherer_test.cc report_test.cc
+  SOURCES event_log_test.cc figures_test.cc gatherer_test.cc report_json_test.cc report_test.cc
           capacity_test.cc load_window_test.cc namespace_lists_test.cc page_sessions_test.cc problems_test.cc
   DEPS ui)

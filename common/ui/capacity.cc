@@ -131,11 +131,11 @@ std::optional<Limit> HotReaders(const Tier& tier) {
 }
 
 double HandshakesWaiting(const NodeView& node) {
-  return static_cast<double>(node.figures->handshakes_waiting);
+  return static_cast<double>(node.figures->handshakes_waiting());
 }
 
 double LoginsWaiting(const NodeView& node) {
-  return static_cast<double>(node.figures->logins_waiting);
+  return static_cast<double>(node.figures->logins_waiting());
 }
 
 std::optional<Limit> Backlog(const Tier& tier, Measure waiting, double threshold,
@@ -190,14 +190,15 @@ class CapacityFinder {
   void Classify(const NodeView& node) {
     const Figures& figures = *node.figures;
     const bool leads = node.id == leader_id_;
-    if (figures.memory_needed_bytes > 0) stores_.push_back(&node);
-    if (node.voter() && figures.nonvoter == 0) voters_.push_back(&node);
+    if (figures.memory_needed_bytes() > 0) stores_.push_back(&node);
+    if (node.voter() && figures.nonvoter() == 0) voters_.push_back(&node);
     // A node that is catching up is busy but takes no load. Without a leader, no node is ready.
-    const bool in_service = figures.state->ready || figures.state->slow || leader_id_ == NodeId();
-    if (!in_service || figures.state->draining) return;
+    const bool in_service =
+        figures.state().ready() || figures.state().slow() || leader_id_ == NodeId();
+    if (!in_service || figures.state().draining()) return;
     has_learners_ = has_learners_ || node.role == NodeRole::kLearner;
     has_followers_ = has_followers_ || (node.voter() && !leads);
-    if (!figures.load) return;
+    if (!figures.has_load()) return;
     measured_.push_back(&node);
     if (node.role == NodeRole::kProxy) return proxies_.push_back(&node);
     serving_.push_back(&node);
@@ -215,7 +216,7 @@ class CapacityFinder {
   std::optional<double> QuorumDiskUse() const {
     std::vector<std::optional<double>> uses;
     for (const NodeView* voter : voters_) {
-      uses.push_back(voter->figures->load ? std::optional(DiskUse(*voter)) : std::nullopt);
+      uses.push_back(voter->figures->has_load() ? std::optional(DiskUse(*voter)) : std::nullopt);
     }
     if (uses.empty()) return std::nullopt;
     std::sort(uses.begin(), uses.end());
@@ -244,8 +245,8 @@ class CapacityFinder {
     std::uint64_t reads = 0;
     std::uint64_t at_voters = 0;
     for (const NodeView* node : serving_) {
-      reads += node->figures->load->reads;
-      if (node->voter()) at_voters += node->figures->load->reads;
+      reads += node->figures->load().reads();
+      if (node->voter()) at_voters += node->figures->load().reads();
     }
     return Ratio(at_voters, reads) >= kHelpShareMin;
   }
@@ -254,8 +255,8 @@ class CapacityFinder {
     std::uint64_t reads = 0;
     std::uint64_t queued = 0;
     for (const NodeView* proxy : proxies_) {
-      reads += proxy->figures->load->reads;
-      queued += proxy->figures->load->queued_reads;
+      reads += proxy->figures->load().reads();
+      queued += proxy->figures->load().queued_reads();
     }
     return Ratio(queued, reads) >= kQueuedShareMin;
   }

@@ -15,8 +15,26 @@ const replica::Registration* FindObserved(const EventLog::State& state, NodeId i
 
 }  // namespace
 
+void EventLog::Tick(Time now) {
+  NoticeStall(now);
+  ticked_at_ = now;
+  if (now < grace_until_) return;
+  for (const NodeId id : std::exchange(reconnecting_, {})) OnVoterConnection(now, id, false);
+}
+
+// After a stall, any input can come before the next tick.
+void EventLog::NoticeStall(Time now) {
+  if (ticked_at_ == kNever || now - ticked_at_ < kStallMin) return;
+  if (last_.nodes != nullptr) {
+    Add({ClusterEvent::Kind::kStalled, ticked_at_, static_cast<std::uint64_t>(now - ticked_at_)});
+  }
+  ticked_at_ = now;
+  grace_until_ = now + kReconnectGrace;
+}
+
 void EventLog::Observe(Time now, State state) {
   using Kind = ClusterEvent::Kind;
+  NoticeStall(now);
   if (state.leader == NodeId()) {  // so that finding the same leader again is no election
     state.leader = last_.leader;
     state.term = last_.term;
@@ -48,6 +66,13 @@ void EventLog::OnVoterConnection(Time now, NodeId id, bool connected) {
   const replica::Registration* const node =
       last_.nodes == nullptr ? nullptr : FindObserved(last_, id);
   if (node == nullptr) return;
+  NoticeStall(now);
+  // The other voter may have closed the connection only because this one was silent.
+  if (!connected && now < grace_until_) {
+    reconnecting_.insert(id);
+    return;
+  }
+  reconnecting_.erase(id);
   const bool changed = connected ? unreachable_.erase(id) != 0 : unreachable_.insert(id).second;
   if (changed) Add({connected ? Kind::kReachable : Kind::kUnreachable, now, 0, id, node->name});
 }

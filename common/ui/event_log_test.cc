@@ -5,8 +5,6 @@
 
 #include <utility>
 
-#include "common/ui/figures.h"
-
 namespace coppice::ui {
 namespace {
 
@@ -83,21 +81,25 @@ TEST(EventLog, RecordsAVotersOutageButNotItsFirstConnection) {
                                    ClusterEvent{EventKind::kReachable, 4, 0, NodeId(2), "2"}));
 }
 
-TEST(EventLog, KeepsTheNewestEventsWhichFitInFigures) {
+TEST(EventLog, RecordsItsOwnStallAndBlamesNoVoterThatReconnects) {
+  EventLog log;
+  log.Observe(1, Observed(1, 2, 0, {{1, 1}, {2, 1}, {3, 1}}));
+  for (const Time second : {1, 2, 5}) log.Tick(second * kSecond);
+  for (const std::uint64_t id : {2U, 3U}) log.OnVoterConnection(25 * kSecond, NodeId(id), false);
+  log.Tick(25 * kSecond);
+  log.OnVoterConnection(26 * kSecond, NodeId(2), true);
+  for (Time second = 26; second <= 32; ++second) log.Tick(second * kSecond);
+  EXPECT_THAT(
+      log.events(),
+      testing::ElementsAre(ClusterEvent{EventKind::kStalled, 5 * kSecond, 20 * kSecond},
+                           ClusterEvent{EventKind::kUnreachable, 30 * kSecond, 0, NodeId(3), "3"}));
+}
+
+TEST(EventLog, KeepsTheNewestEvents) {
   EventLog log;
   for (std::uint64_t term = 1; term <= 200; ++term) log.Observe(7, Observed(1, term, 0, {{1, 1}}));
   ASSERT_EQ(log.events().size(), kEventsMax);
   EXPECT_EQ(log.events().back().number, 200U);
-
-  Sample sample;
-  sample.own.state.emplace().id = NodeId(1);
-  sample.own.state->role = NodeRole::kVoter;
-  sample.own.events.assign(log.events().begin(), log.events().end());
-  Sample decoded;
-  ASSERT_TRUE(DecodeSample(EncodeSample(sample), decoded));
-  EXPECT_EQ(decoded.own.events, sample.own.events);
-  sample.own.events.emplace_back();
-  EXPECT_FALSE(DecodeSample(EncodeSample(sample), decoded));
 }
 
 }  // namespace

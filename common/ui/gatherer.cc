@@ -9,14 +9,17 @@
 #include "common/api/urls.h"
 #include "common/base/log.h"
 #include "common/base/printable.h"
+#include "common/ui/problems.h"
+#include "common/ui/report_json.h"
 
 namespace coppice::ui {
 namespace {
 
 constexpr int kRelays = 2;
 constexpr Micros kSecondAskAfter = 150 * kMillisecond;
-constexpr Micros kPause = 2 * kSecond;  // between rounds; the page polls more often
-constexpr int kDialsPerRoundMax = 64;   // some milliseconds of work
+constexpr Micros kPause = 2 * kSecond;               // between rounds; the page polls more often
+constexpr Micros kStallAfter = 1500 * kMillisecond;  // of delay in a timer
+constexpr int kDialsPerRoundMax = 64;                // some milliseconds of work
 // A learner that has stopped leaves the registry sooner.
 constexpr Micros kWarnAfter = 15 * kSecond;
 
@@ -62,13 +65,33 @@ void Gatherer::GetSummary(OnSummary done) {
   if (round_timer_ == 0) BeginRound();
 }
 
+// While this process did not run, its news grew old and its peers may have closed their
+// connections. Neither says anything about those peers, so the next round starts afresh.
+void Gatherer::NoticeStall() {
+  if (due_ == kNever || loop_.now() - due_ < kStallAfter) return;
+  due_ = loop_.now() + kPause;
+  stalled_ = true;
+  report_.Forget(loop_.now());
+}
+
+void Gatherer::ScheduleTick() {
+  due_ = loop_.now() + kPause;
+  idle_timer_ = loop_.RunAt(due_, [this] {
+    NoticeStall();
+    loop_.now() - round_at_ < kIdleAfter || round_timer_ != 0 ? ScheduleTick() : Sleep();
+  });
+}
+
 void Gatherer::BeginRound() {
   const Time now = loop_.now();
+  NoticeStall();
+  if (std::exchange(stalled_, false)) peers_.clear();
   ++round_;
   if (now - std::exchange(round_at_, now) > kPause) report_.Resume(now);
   round_timer_ = loop_.RunAt(now + kSecondAskAfter, [this] { AskAgain(); });
   if (idle_timer_ != 0) loop_.Cancel(idle_timer_);
-  idle_timer_ = loop_.RunAt(now + kIdleAfter, [this] { Sleep(); });
+  ScheduleTick();
+  due_ = now + kRoundTimeout;
 
   report_.SetRoster(now, roster_());
   UpdatePeers();
@@ -108,7 +131,7 @@ void Gatherer::AskAll(bool relays_only) {
     if (peer.Answers() && (!relays_only || (peer.voter && relays_wanted_ > 0))) Ask(peer);
   }
   // This process may be the only voter. A proxy's sampler has no proxies to add.
-  sampler_.Take(loop_, {.with_proxies = true, .known_namespaces = namespaces_.digests()},
+  sampler_.Take(loop_, namespaces_.Request(/*with_proxies=*/true),
                 [this](Sample sample) { OnSample(std::move(sample)); });
 }
 
@@ -165,7 +188,7 @@ void Gatherer::Ask(const Peer& peer) {
   io::Connection& connection = *peer.link->connection();
   report_.SetApplied(applied_());
   report_.OnAsked(loop_.now(), NodeId(peer.link->tag), connection.round_trip());
-  RequestFigures(connection, {.with_proxies = relays, .known_namespaces = namespaces_.digests()});
+  RequestFigures(connection, namespaces_.Request(relays));
 }
 
 void Gatherer::OnUp(links::Link& link, io::Connection& connection) {
@@ -188,11 +211,14 @@ void Gatherer::OnFrame(links::Link& link, const io::Frame& frame) {
   if (connection.peer().node_id != link.tag) return;
   if (frame.type == io::kFiguresFrame) {
     Sample sample;
-    if (DecodeSample(frame.payload, sample) && sample.own.id == id) OnSample(std::move(sample));
+    if (DecodeSample(frame.payload, sample) && sample.own().id() == id.value())
+      OnSample(std::move(sample));
   }
 }
 
 void Gatherer::OnFailed(links::Link& link, const Status& reason) {
+  NoticeStall();
+  if (stalled_) return;
   report_.OnUnreachable(NodeId(link.tag), std::string(MessageOf(reason)));
   WarnIfUnreachable(NodeId(link.tag), reason);
   StopAwaiting(NodeId(link.tag));
@@ -212,11 +238,11 @@ void Gatherer::WarnIfUnreachable(NodeId id, const Status& reason) {
 
 void Gatherer::OnSample(Sample sample) {
   report_.SetApplied(applied_());
-  for (NamespaceList& list : sample.namespaces) namespaces_.Add(std::move(list));
+  for (NamespaceList& list : *sample.mutable_namespaces()) namespaces_.Add(std::move(list));
   // The sender comes last, so that the round cannot end before its proxies are recorded.
-  sample.proxies.push_back(std::move(sample.own));
-  for (Figures& figures : sample.proxies) {
-    const NodeId id = figures.id;
+  *sample.add_proxies() = std::move(*sample.mutable_own());
+  for (Figures& figures : *sample.mutable_proxies()) {
+    const NodeId id(figures.id());
     report_.OnFigures(loop_.now(), std::move(figures));
     StopAwaiting(id);
   }
@@ -229,29 +255,40 @@ void Gatherer::StopAwaiting(NodeId node) {
 }
 
 void Gatherer::EndRound() {
+  NoticeStall();
+  due_ = loop_.now() + kPause;
   awaited_.clear();
   last_ = nullptr;
   const Time now = loop_.now();
   const std::vector<NodeView> views = report_.Views(now);
   std::set<std::uint64_t> digests;
   for (const NodeView& node : views) {
-    if (node.figures != nullptr) digests.insert(node.figures->namespaces_digest);
+    if (node.figures != nullptr) digests.insert(node.figures->namespaces_digest());
   }
   namespaces_.Retain(digests);
   const NamespaceOverlaps& overlaps = namespaces_.FindOverlaps();
   if (on_summary_) std::exchange(on_summary_, nullptr)(FindCapacity(views), overlaps.count);
   if (waiting_.empty()) return;
   report_.SetApplied(applied_());
-  const auto json = [&](bool with_names) {
-    return report_.Json(now, round_, DescribeOverlaps(views, overlaps, with_names));
-  };
-  last_ = std::make_shared<const Round>(
-      Round{json(false), overlaps.count == 0 ? "" : json(true), report_.SumUsage(now)});
+  last_ = std::make_shared<const Round>(MakeRound(views, overlaps));
   for (const Done& done : std::exchange(waiting_, {})) done(last_);
+}
+
+Round Gatherer::MakeRound(NodeViews views, const NamespaceOverlaps& overlaps) const {
+  const auto json = [&](bool with_names) {
+    ClusterReport report = report_.Build(loop_.now());
+    report.set_round(round_);
+    for (Problem& problem : DescribeOverlaps(views, overlaps, with_names)) {
+      *report.add_problems() = std::move(problem);
+    }
+    return ReportJson(report);
+  };
+  return {json(false), overlaps.count == 0 ? "" : json(true), report_.SumUsage(loop_.now())};
 }
 
 void Gatherer::Sleep() {
   idle_timer_ = 0;
+  due_ = kNever;
   peers_.clear();
   report_ = {};
   namespaces_ = {};

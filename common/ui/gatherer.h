@@ -22,6 +22,17 @@ namespace coppice::ui {
 // How to dial the peer port of `node`. Empty if it has no peer URL.
 std::optional<links::Link::Options> PeerLinkOptions(const replica::Registration& node);
 
+// The result of one poll. Its JSON is that of a ClusterReport.
+struct Round {
+  std::string json;        // has no keys, namespaces, users or client addresses
+  std::string named_json;  // for root, if that would differ: it names namespaces
+  ClusterUsage usage;
+
+  const std::string& Json(bool with_names) const {
+    return with_names && !named_json.empty() ? named_json : json;
+  }
+};
+
 // Gatherer polls the cluster for the status page, coppicectl and metrics. A request starts a round,
 // unless the last one is recent: every voter and learner is asked for its figures over a peer
 // connection, and two voters also for those of the proxies. All requests share the round's report.
@@ -36,15 +47,6 @@ class Gatherer final : private links::Link::Observer {
   static constexpr Micros kIdleAfter = 10 * kSecond;
   static constexpr std::size_t kLinksMax = 256;
 
-  struct Round {
-    std::string json;        // has no keys, namespaces, users or client addresses
-    std::string named_json;  // for root, if that would differ: it names namespaces
-    ClusterUsage usage;
-
-    const std::string& Json(bool with_names) const {
-      return with_names && !named_json.empty() ? named_json : json;
-    }
-  };
   using RoundPtr = std::shared_ptr<const Round>;
   using Done = std::function<void(RoundPtr round)>;
 
@@ -78,6 +80,8 @@ class Gatherer final : private links::Link::Observer {
   void OnFailed(links::Link& link, const Status& reason) override;
 
   void WarnIfUnreachable(NodeId id, const Status& reason);
+  void NoticeStall();
+  void ScheduleTick();
   void BeginRound();
   void UpdatePeers();
   Peer Dial(const replica::Registration& node);
@@ -89,6 +93,7 @@ class Gatherer final : private links::Link::Observer {
   void OnSample(Sample sample);
   void StopAwaiting(NodeId node);
   void EndRound();
+  Round MakeRound(NodeViews views, const NamespaceOverlaps& overlaps) const;
   void Sleep();
 
   io::Loop& loop_;
@@ -108,6 +113,8 @@ class Gatherer final : private links::Link::Observer {
   OnSummary on_summary_;
   io::Loop::TimerId round_timer_ = 0;  // set while a round is open
   io::Loop::TimerId idle_timer_ = 0;
+  Time due_ = kNever;     // when one of those timers runs at the latest
+  bool stalled_ = false;  // since the last round began
 };
 
 }  // namespace coppice::ui

@@ -24,6 +24,7 @@ struct SteppedClock final : Clock {
 struct FakeLearner final : io::ConnectionHandler {
   void OnOpen(io::Connection& connection) override {
     ++open;
+    latest = &connection;
     const std::string state = replica::EncodeNodeState({});
     io::Frame frame;
     frame.type = io::FrameType::kNodeState;
@@ -32,14 +33,15 @@ struct FakeLearner final : io::ConnectionHandler {
   }
   void OnFrame(io::Connection& connection, const io::Frame& /*frame*/) override {
     Sample sample;
-    sample.own.id = id;
-    sample.own.clock_us = static_cast<std::uint64_t>(++asked);
-    sample.own.state.emplace();
+    sample.mutable_own()->set_id(id.value());
+    sample.mutable_own()->set_clock_us(static_cast<std::uint64_t>(++asked));
+    sample.mutable_own()->mutable_state();
     if (!hangs) SendSample(connection, sample);
   }
   void OnClosed(io::Connection& /*connection*/, const Status& /*reason*/) override { --open; }
 
   NodeId id;
+  io::Connection* latest = nullptr;
   bool hangs = false;
   int open = 0;
   int asked = 0;
@@ -50,7 +52,7 @@ class GathererTest : public testing::Test {
  protected:
   GathererTest() : transport(Join(1)) {
     sampler.AddLoop(loop,
-                    [](Sample& sample, const FiguresRequest&) { sample.own.state.emplace(); });
+                    [](Sampler::Draft& draft) { draft.sample.mutable_own()->mutable_state(); });
     roster.self = NodeId(1);
     roster.nodes.emplace_back().id = NodeId(1);
     gatherer.emplace(
@@ -151,6 +153,22 @@ TEST_F(GathererTest, APauseInPollingDoesNotMakeNodesSilent) {
   EXPECT_THAT(Poll(), testing::ContainsRegex(R"("contact":"ok".*"contact":"ok")"));
 }
 
+TEST_F(GathererTest, ItsOwnStallIsNotBlamedOnOthers) {
+  FakeLearner& learner = AddLearner();
+  Poll();
+  learner.latest->Close(MakeStatus(StatusCode::kUnavailable, "the peer is silent"));
+  clock.now += 6 * kSecond;
+  EXPECT_THAT(Poll(), testing::ContainsRegex(R"("contact":"ok".*"contact":"ok")"));
+
+  learner.hangs = true;
+  std::string interrupted;
+  gatherer->Get([&interrupted](const Gatherer::RoundPtr& round) { interrupted = round->json; });
+  Pass(50 * kMillisecond);
+  clock.now += 20 * kSecond;
+  Pass(50 * kMillisecond);
+  EXPECT_THAT(interrupted, testing::AllOf(HasSubstr("connecting"), Not(HasSubstr("silent"))));
+}
+
 TEST_F(GathererTest, AnotherNodeAtThePeerUrlIsNotTakenForIt) {
   const FakeLearner& learner = AddLearner();
   roster.nodes.back().id = NodeId(99);
@@ -165,7 +183,7 @@ TEST_F(GathererTest, AProxyIsNotCalledSilentIfNoVoterCanAskIt) {
   roster.nodes.emplace_back().id = NodeId(50);
   roster.nodes.back().role = NodeRole::kProxy;
   for (int i = 0; i < 5; ++i) Poll();
-  EXPECT_THAT(Poll(), testing::ContainsRegex(R"("role":"proxy"[^}]*"contact":"skipped")"));
+  EXPECT_THAT(Poll(), testing::ContainsRegex(R"("contact":"skipped"[^}]*"role":"proxy")"));
 }
 
 TEST_F(GathererTest, ConnectionsAreLimited) {

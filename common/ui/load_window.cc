@@ -40,7 +40,8 @@ std::uint64_t ServingTime(const LoadCounters& from, const LoadCounters& to, std:
 }  // namespace
 
 WriteStage BusiestWriteStage(const NodeLoad& load) {
-  return std::ranges::max(kWriteStages, {}, [&load](WriteStage stage) { return load.*stage.busy; });
+  return std::ranges::max(kWriteStages, {},
+                          [&load](WriteStage stage) { return (load.*stage.busy)(); });
 }
 
 void LoadWindow::Add(LoadCounters counters) {
@@ -67,23 +68,24 @@ NodeLoad LoadWindow::Average(std::size_t intervals) const {
     busiest_us = std::max(busiest_us, busy_us);
   }
   const std::uint64_t mean_us = std::max(PerCore(io_us, static_cast<double>(to.io.size())), cpu_us);
-  NodeLoad load{.mean = percent(mean_us),
-                .busiest = percent(busiest_us),
-                .core = percent(BusyTime(from.core, to.core)),
-                .apply = percent(Increase(from.apply_us, to.apply_us)),
-                .sync = percent(Increase(from.sync_us, to.sync_us)),
-                .entries = Increase(from.entries, to.entries),
-                .sync_us = Increase(from.sync_us, to.sync_us),
-                .syncs = Increase(from.syncs, to.syncs),
-                .reads = Increase(from.reads, to.reads),
-                .queued_reads = Increase(from.queued_reads, to.queued_reads),
-                .loops = to.io.size(),
-                .cpu = percent(cpu_us),
-                .cpu_wait = percent(LongestCpuWait(from, to)),
-                .serving = percent(std::min(ServingTime(from, to, io_us), mean_us))};
+  NodeLoad load;
+  load.set_mean(percent(mean_us));
+  load.set_busiest(percent(busiest_us));
+  load.set_core(percent(BusyTime(from.core, to.core)));
+  load.set_apply(percent(Increase(from.apply_us, to.apply_us)));
+  load.set_sync(percent(Increase(from.sync_us, to.sync_us)));
+  load.set_entries(Increase(from.entries, to.entries));
+  load.set_sync_us(Increase(from.sync_us, to.sync_us));
+  load.set_syncs(Increase(from.syncs, to.syncs));
+  load.set_reads(Increase(from.reads, to.reads));
+  load.set_queued_reads(Increase(from.queued_reads, to.queued_reads));
+  load.set_loops(to.io.size());
+  load.set_cpu(percent(cpu_us));
+  load.set_cpu_wait(percent(LongestCpuWait(from, to)));
+  load.set_serving(percent(std::min(ServingTime(from, to, io_us), mean_us)));
   for (std::size_t i = 0; i < kWriteStages.size(); ++i) {
-    std::uint64_t& busy = load.*kWriteStages[i].busy;
-    busy = std::max(busy, percent(Increase(from.worker_us[i], to.worker_us[i])));
+    const std::uint64_t worker = percent(Increase(from.worker_us[i], to.worker_us[i]));
+    (load.*kWriteStages[i].set_busy)(std::max((load.*kWriteStages[i].busy)(), worker));
   }
   return load;
 }

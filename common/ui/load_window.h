@@ -8,6 +8,7 @@
 #include <vector>
 
 #include "common/base/time.h"
+#include "report.pb.h"
 
 namespace coppice::ui {
 
@@ -38,42 +39,18 @@ struct LoadCounters {
   std::uint64_t queued_reads = 0;
 };
 
-// What a process did during the last few seconds.
-struct NodeLoad {
-  // Percentages of the time.
-  std::uint64_t mean = 0;     // of the I/O loops, or `cpu` if that is more
-  std::uint64_t busiest = 0;  // I/O loop, or `cpu` if that is more
-  std::uint64_t core = 0;
-  std::uint64_t apply = 0;
-  std::uint64_t sync = 0;
-  // The increases of LoadCounters.
-  std::uint64_t entries = 0;
-  std::uint64_t sync_us = 0;
-  std::uint64_t syncs = 0;
-  std::uint64_t reads = 0;
-  std::uint64_t queued_reads = 0;
-  std::uint64_t loops = 0;  // the number of I/O loops
-  // Percentages again.
-  std::uint64_t engine = 0;
-  std::uint64_t send = 0;
-  std::uint64_t cpu = 0;       // of LoadCounters::cores
-  std::uint64_t cpu_wait = 0;  // of the event loop that waited longest for a CPU
-  std::uint64_t serving =
-      0;  // the part of `mean` that is neither a write stage nor background work
-  bool operator==(const NodeLoad&) const = default;
-};
-
 // WriteStage is a serial step of the write path. A worker that has its name counts towards it. A
 // stage that runs inline counts towards the thread that runs it.
 struct WriteStage {
   std::string_view name;
-  std::uint64_t NodeLoad::*busy;
+  std::uint64_t (NodeLoad::*busy)() const;
+  void (NodeLoad::*set_busy)(std::uint64_t);
 };
 inline constexpr std::array<WriteStage, kWriteStageCount> kWriteStages = {{
-    {"core", &NodeLoad::core},
-    {"apply", &NodeLoad::apply},
-    {"engine", &NodeLoad::engine},
-    {"send", &NodeLoad::send},
+    {"core", &NodeLoad::core, &NodeLoad::set_core},
+    {"apply", &NodeLoad::apply, &NodeLoad::set_apply},
+    {"engine", &NodeLoad::engine, &NodeLoad::set_engine},
+    {"send", &NodeLoad::send, &NodeLoad::set_send},
 }};
 
 WriteStage BusiestWriteStage(const NodeLoad& load);

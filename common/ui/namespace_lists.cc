@@ -6,7 +6,6 @@
 #include <utility>
 
 #include "common/api/namespace/overlap.h"
-#include "common/base/coding.h"
 
 namespace coppice::ui {
 namespace {
@@ -15,14 +14,15 @@ using ListsByDigest = std::map<std::uint64_t, NamespaceList>;
 
 std::size_t BytesOf(const NamespaceList& list) {
   std::size_t bytes = 0;
-  for (const std::string& name : list.names) bytes += sizeof(std::string) + name.size();
+  for (const std::string& name : list.names()) bytes += sizeof(std::string) + name.size();
   return bytes;
 }
 
 NamespaceOverlap::Side SideOf(std::string_view name, const ListsByDigest& lists) {
   NamespaceOverlap::Side side{std::string(name), {}};
   for (const auto& [digest, list] : lists) {
-    if (std::ranges::find(list.names, name) != list.names.end()) side.lists.insert(digest);
+    if (std::find(list.names().begin(), list.names().end(), name) != list.names().end())
+      side.lists.insert(digest);
   }
   return side;
 }
@@ -31,8 +31,8 @@ NamespaceOverlaps CompareLists(const ListsByDigest& lists) {
   NamespaceOverlaps overlaps;
   std::vector<std::string_view> names;
   for (const auto& [digest, list] : lists) {
-    names.insert(names.end(), list.names.begin(), list.names.end());
-    if (list.names.empty()) ++overlaps.uncompared;
+    names.insert(names.end(), list.names().begin(), list.names().end());
+    if (list.names().empty()) ++overlaps.uncompared;
   }
   if (std::ranges::all_of(names, api::EndsWithSeparator)) return overlaps;
   std::ranges::sort(names);
@@ -55,18 +55,23 @@ NamespaceOverlaps CompareLists(const ListsByDigest& lists) {
 
 std::uint64_t NamespaceLists::AddOwn(const std::set<std::string>& names) {
   if (names.empty()) return 0;
-  std::string joined;
-  for (const std::string& name : names) PutBytesField(joined, 1, name);
+  NamespaceList list;
+  for (const std::string& name : names) list.add_names(name);
   // Only the owner computes a digest, so builds need not agree on the function.
-  const std::uint64_t digest = std::max<std::uint64_t>(std::hash<std::string>()(joined), 1);
-  Add({digest, {names.begin(), names.end()}});
+  const std::uint64_t digest =
+      std::max<std::uint64_t>(std::hash<std::string>()(list.SerializeAsString()), 1);
+  list.set_digest(digest);
+  Add(std::move(list));
   return digest;
 }
 
 void NamespaceLists::Add(NamespaceList list) {
-  const std::uint64_t digest = list.digest;
+  const std::uint64_t digest = list.digest();
   if (digest == 0 || Has(digest)) return;
-  if (bytes_ + BytesOf(list) > kBytesMax) list = {digest, {}};
+  if (bytes_ + BytesOf(list) > kBytesMax) {
+    list = NamespaceList();
+    list.set_digest(digest);
+  }
   bytes_ += BytesOf(list);
   lists_.emplace(digest, std::move(list));
   overlaps_.reset();
@@ -76,29 +81,32 @@ void NamespaceLists::Retain(const std::set<std::uint64_t>& digests) {
   const auto unused = [&digests](const auto& each) { return !digests.contains(each.first); };
   if (std::erase_if(lists_, unused) == 0) return;
   // These are fetched again, because they may fit now.
-  std::erase_if(lists_, [](const auto& each) { return each.second.names.empty(); });
+  std::erase_if(lists_, [](const auto& each) { return each.second.names().empty(); });
   bytes_ = 0;
   for (const auto& [digest, list] : lists_) bytes_ += BytesOf(list);
   overlaps_.reset();
 }
 
-std::set<std::uint64_t> NamespaceLists::digests() const {
-  std::set<std::uint64_t> digests;
-  for (const auto& [digest, list] : lists_) digests.insert(digest);
-  return digests;
+FiguresRequest NamespaceLists::Request(bool with_proxies) const {
+  FiguresRequest request;
+  request.set_with_proxies(with_proxies);
+  request.set_with_namespaces(true);
+  for (const auto& [digest, list] : lists_) request.add_known_namespaces(digest);
+  return request;
 }
 
 void NamespaceLists::Offer(std::uint64_t digest, const FiguresRequest& request,
                            Sample& answer) const {
-  if (!Has(digest) || !request.known_namespaces || request.known_namespaces->contains(digest)) {
-    return;
-  }
+  const auto& known = request.known_namespaces();
+  if (!Has(digest) || !request.with_namespaces()) return;
+  if (std::find(known.begin(), known.end(), digest) != known.end()) return;
   std::size_t bytes = 0;
-  for (const NamespaceList& list : answer.namespaces) {
-    if (list.digest == digest) return;
+  for (const NamespaceList& list : answer.namespaces()) {
+    if (list.digest() == digest) return;
     bytes += BytesOf(list);
   }
-  if (bytes < kSampleBytes) answer.namespaces.push_back(lists_.at(digest));
+  const NamespaceList& list = lists_.at(digest);
+  if (bytes == 0 || bytes + BytesOf(list) <= kSampleBytes) *answer.add_namespaces() = list;
 }
 
 const NamespaceOverlaps& NamespaceLists::FindOverlaps() {

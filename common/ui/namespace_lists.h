@@ -36,7 +36,7 @@ struct NamespaceOverlaps {
 class NamespaceLists {
  public:
   static constexpr std::size_t kBytesMax = 8U << 20;
-  // A sample takes no more lists once it has this much. The others follow in later samples.
+  // A sample takes one list, or as many as fit in this. The others follow in later samples.
   static constexpr std::size_t kSampleBytes = 256U << 10;
 
   // Returns the digest of the new list, or 0 if there are no `names`.
@@ -47,7 +47,8 @@ class NamespaceLists {
   void Retain(const std::set<std::uint64_t>& digests);
 
   bool Has(std::uint64_t digest) const { return lists_.contains(digest); }
-  std::set<std::uint64_t> digests() const;
+  // Returns a request for figures, and for the lists that are not here.
+  FiguresRequest Request(bool with_proxies) const;
   // Adds a list to the answer to `request`, unless the asker or the answer has it.
   void Offer(std::uint64_t digest, const FiguresRequest& request, Sample& answer) const;
 

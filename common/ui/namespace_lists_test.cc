@@ -25,12 +25,13 @@ std::set<std::string> Thousand(const std::string& prefix) {
 class NamespaceListsTest : public testing::Test, public PolledCluster {
  protected:
   std::uint64_t Serve(const std::string& node, const std::set<std::string>& names) {
-    return Node(node).namespaces_digest = lists.AddOwn(names);
+    Node(node).set_namespaces_digest(lists.AddOwn(names));
+    return Node(node).namespaces_digest();
   }
   std::vector<std::string> Texts(bool with_names = true) {
     std::vector<std::string> texts;
     for (const Problem& each : DescribeOverlaps(views(), lists.FindOverlaps(), with_names)) {
-      texts.push_back(each.text);
+      texts.push_back(each.text());
     }
     return texts;
   }
@@ -76,28 +77,28 @@ TEST_F(NamespaceListsTest, AListIsSentOnceAndOnlyToAPeerThatLacksIt) {
   EXPECT_EQ(Serve("p2", Thousand("/")), digest);
   Sample answer;
   lists.Offer(digest, {}, answer);
-  lists.Offer(digest, {.known_namespaces = lists.digests()}, answer);
-  EXPECT_THAT(answer.namespaces, IsEmpty());
-  const FiguresRequest cold{.known_namespaces = std::set<std::uint64_t>()};
+  lists.Offer(digest, lists.Request(false), answer);
+  EXPECT_THAT(answer.namespaces(), IsEmpty());
+  const FiguresRequest cold = NamespaceLists().Request(false);
   for (int i = 0; i < 2; ++i) {
-    lists.Offer(digest, DecodeFiguresRequest(EncodeFiguresRequest(cold)), answer);
+    lists.Offer(digest, DecodeFiguresRequest(cold.SerializeAsString()), answer);
   }
   Sample got;
-  ASSERT_TRUE(DecodeSample(EncodeSample(answer), got));
-  ASSERT_THAT(got.namespaces, SizeIs(1));
-  EXPECT_THAT(got.namespaces[0].names, SizeIs(1000));
+  ASSERT_TRUE(DecodeSample(answer.SerializeAsString(), got));
+  ASSERT_THAT(got.namespaces(), SizeIs(1));
+  EXPECT_THAT(got.namespaces(0).names(), SizeIs(1000));
 }
 
 TEST_F(NamespaceListsTest, MemoryAndSamplesAreBounded) {
-  const FiguresRequest cold{.known_namespaces = std::set<std::uint64_t>()};
+  const FiguresRequest cold = NamespaceLists().Request(false);
   Sample answer;
   std::uint64_t last = 0;
   for (char c = 'a'; c < 'k'; ++c) {
     last = Serve(std::string("p") + c, Thousand(std::string(1000, c)));
     lists.Offer(last, cold, answer);
   }
-  EXPECT_THAT(answer.namespaces, SizeIs(1));
-  EXPECT_THAT(lists.digests(), SizeIs(10));
+  EXPECT_THAT(answer.namespaces(), SizeIs(1));
+  EXPECT_THAT(lists.Request(false).known_namespaces(), SizeIs(10));
   EXPECT_THAT(Texts(), ElementsAre(HasSubstr("2 nodes")));
   lists.Retain({last});
   EXPECT_FALSE(lists.Has(last)) << "it fits now, so it is asked for again";

@@ -3,6 +3,7 @@
 #include <cstdint>
 #include <string_view>
 
+#include "common/ui/load_window.h"
 #include "common/ui/node_view.h"
 
 // How much of each resource one node uses, in percent (docs/internals/status-page.md). The node

@@ -1,7 +1,5 @@
 #include "common/ui/page_server.h"
 
-#include <fmt/format.h>
-
 #include <cstddef>
 #include <cstdint>
 #include <map>
@@ -263,10 +261,12 @@ class PageServer::Impl {
     if (!status.ok()) return answer(status, nullptr);
     source_.gatherer.Get([answer = std::move(answer),
                           hidden = WhyNamesAreHidden(principal)](const Gatherer::RoundPtr& round) {
-      std::string body = round->Json(hidden.empty());
-      body.insert(1, fmt::format(R"("top":{},)",
-                                 hidden.empty() ? TopJson(round->usage.usage)
-                                                : fmt::format(R"({{"hidden":"{}"}})", hidden)));
+      const nlohmann::json top =
+          hidden.empty() ? TopJson(round->usage.usage) : nlohmann::json{{"hidden", hidden}};
+      // All callers share the report's text, so the two objects are joined as text.
+      std::string body = nlohmann::json{{"top", top}}.dump();
+      body.back() = ',';
+      body.append(round->Json(hidden.empty()), 1);
       answer(OkStatus(), std::make_shared<const std::string>(std::move(body)));
     });
   }

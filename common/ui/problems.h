@@ -1,8 +1,6 @@
 #pragma once
 
 #include <cstddef>
-#include <optional>
-#include <string>
 #include <string_view>
 #include <vector>
 
@@ -22,23 +20,7 @@ struct NodeHealth {
 };
 NodeHealth HealthOf(const NodeView& node);
 
-struct Quorum {
-  int voters = 0;
-  int up = 0;
-  int needed = 0;
-  // How many more voters may fail. Negative without a quorum; empty until all have been asked.
-  std::optional<int> spare;
-};
 Quorum QuorumOf(NodeViews nodes);
-
-// Scripts match "TITLE: TEXT" in coppicectl's output. All text is printable.
-struct Problem {
-  std::string_view level;
-  std::string title;
-  std::string text;
-  std::string detail{};        // only the page shows it
-  std::vector<NodeId> lost{};  // the page lets its user dismiss these
-};
 
 // `omitted` counts the cluster's nodes that are not in `nodes`.
 std::vector<Problem> FindProblems(NodeViews nodes, std::size_t omitted = 0);

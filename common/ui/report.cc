@@ -5,9 +5,6 @@
 
 #include <algorithm>
 #include <cmath>
-#include <iterator>
-#include <nlohmann/json.hpp>
-#include <string_view>
 #include <tuple>
 #include <utility>
 
@@ -18,110 +15,24 @@
 namespace coppice::ui {
 namespace {
 
-// By Contact.
-constexpr std::array kContactNames = {"ok", "connecting", "skipped", "silent", "unreachable"};
-
-// Names are arbitrary bytes, which need not be UTF-8.
-std::string JsonString(const std::string& text) {
-  return nlohmann::json(text).dump(-1, ' ', true, nlohmann::json::error_handler_t::replace);
-}
-
-// IDs are strings, because JavaScript's numbers have 53 bits.
-std::string JsonId(NodeId id) {
-  return id == NodeId() ? "null" : fmt::format("\"{:x}\"", id.value());
-}
-
 int RankOf(NodeRole role) {
   if (role == NodeRole::kVoter) return 0;
   return role == NodeRole::kProxy ? 1 : 2;
 }
 
-void AppendState(const replica::NodeState& state, std::string& out) {
-  out +=
-      fmt::format(R"(,"state":{{"ready":{},"draining":{},"leader":{},"term":{},"applied":{},)"
-                  R"("revision":{},"staleness_us":{},"busy":{},"alarms":{}}})",
-                  state.ready, state.draining, JsonId(state.leader), state.term.value(),
-                  state.applied.value(), state.revision, state.staleness, state.busy, state.alarms);
-}
-
-void AppendEvents(const std::vector<ClusterEvent>& events, std::string& out) {
-  out += R"("events":[)";
-  for (const ClusterEvent& event : events) {
-    if (out.back() != '[') out += ',';
-    out += fmt::format(R"({{"kind":{},"at_us":{},"number":{},"id":{},"name":{},"role":"{}"}})",
-                       static_cast<int>(event.kind), event.at, event.number, JsonId(event.node),
-                       JsonString(event.name), NameOf(event.role));
-  }
-  out += "],";
-}
-
-void AppendFigures(const Figures& figures, std::string& out) {
-  out += R"(,"figures":{)";
-  for (const FigureField& field : kFigureFields) {
-    out += fmt::format(R"("{}":{},)", field.name, figures.*field.member);
-  }
-  AppendEvents(figures.events, out);
-  if (const auto& load = figures.load) {
-    out += fmt::format(
-        R"("load":{{"mean":{},"busiest":{},"core":{},"apply":{},"sync":{},"entries":{},)"
-        R"("syncs":{},"reads":{},"queued_reads":{},"engine":{},"send":{},"cpu":{},)"
-        R"("cpu_wait":{},"serving":{},"write_stage":"{}"}},)",
-        load->mean, load->busiest, load->core, load->apply, load->sync, load->entries, load->syncs,
-        load->reads, load->queued_reads, load->engine, load->send, load->cpu, load->cpu_wait,
-        load->serving, BusiestWriteStage(*load).name);
-  }
-  out += R"("loops":[)";
-  for (const LoopFigures& loop : figures.loops) {
-    out += fmt::format(R"({}{{"awake_us":{},"runnable_us":{}}})", out.back() == '[' ? "" : ",",
-                       loop.awake_us, loop.runnable_us);
-  }
-  out += R"(],"latency":{)";
-  for (std::size_t kind = 0; kind < kRequestKinds.size(); ++kind) {
-    const Figures::Buckets& buckets = figures.latency[kind];
-    auto end = buckets.end();
-    while (end != buckets.begin() && *std::prev(end) == 0) --end;
-    out += fmt::format(R"({}"{}":[{}])", kind == 0 ? "" : ",", kRequestKinds[kind],
-                       fmt::join(buckets.begin(), end, ","));
-  }
-  out += "}}";
-}
-
-void AppendProblems(NodeViews nodes, std::size_t omitted, const std::vector<Problem>& more,
-                    std::string& out) {
-  const Quorum quorum = QuorumOf(nodes);
-  out += fmt::format(R"(,"leader":{},"quorum":{{"voters":{},"up":{},"needed":{},"spare":{}}})",
-                     JsonId(FindLeader(nodes)), quorum.voters, quorum.up, quorum.needed,
-                     quorum.spare ? std::to_string(*quorum.spare) : "null");
-  out += R"(,"problems":[)";
-  std::vector<Problem> problems = FindProblems(nodes, omitted);
-  problems.insert(problems.end(), more.begin(), more.end());
-  for (const Problem& problem : problems) {
-    std::vector<std::string> lost;
-    for (const NodeId id : problem.lost) lost.push_back(JsonId(id));
-    if (out.back() != '[') out += ',';
-    out += fmt::format(R"({{"level":"{}","title":{},"text":{},"detail":{},"lost":[{}]}})",
-                       problem.level, JsonString(problem.title), JsonString(problem.text),
-                       JsonString(problem.detail), fmt::join(lost, ","));
-  }
-  out += ']';
-}
-
-void AppendCapacity(const Capacity& capacity, std::string& out) {
+void SetCapacity(const Capacity& capacity, ClusterReport& out) {
   auto labels = kResourceNames;
   labels[kMemory] = "memory needed";
   if (capacity.reads_at_voters) labels[kLearners] = "reads at voters";
-  out += R"(,"utilization":[)";
   for (std::size_t i = 0; i < labels.size(); ++i) {
-    const std::optional<double> percent = capacity.utilization[i];
-    out += fmt::format(R"({}{{"resource":"{}","label":"{}","ratio":{}}})", i == 0 ? "" : ",",
-                       kResourceNames[i], labels[i],
-                       percent ? fmt::format("{:.2f}", std::nearbyint(*percent) / 100) : "null");
+    ClusterReport::Use& use = *out.add_utilization();
+    use.set_resource(std::string(kResourceNames[i]));
+    use.set_label(std::string(labels[i]));
+    if (const auto percent = capacity.utilization[i]) use.set_ratio(std::nearbyint(*percent) / 100);
   }
-  out += R"(],"verdict":)";
-  const std::optional<Verdict>& verdict = capacity.verdict;
-  out += verdict ? fmt::format(R"({{"resource":"{}","text":{}}})",
-                               kResourceNames[verdict->resource], JsonString(verdict->text))
-                 : "null";
+  if (!capacity.verdict) return;
+  out.mutable_verdict()->set_resource(std::string(kResourceNames[capacity.verdict->resource]));
+  out.mutable_verdict()->set_text(capacity.verdict->text);
 }
 
 }  // namespace
@@ -157,6 +68,10 @@ void Report::Resume(Time now) {
   }
 }
 
+void Report::Forget(Time now) {
+  for (const auto& [id, news] : news_) OnConnecting(now, id);
+}
+
 Report::News* Report::Find(NodeId id) {
   const auto found = news_.find(id);
   return found == news_.end() ? nullptr : &found->second;
@@ -168,7 +83,7 @@ Index Report::NewestApplied(Time now) const {
     if (node.role != NodeRole::kVoter) break;
     const News& news = news_.at(node.id);
     if (!news.figures || now - news.heard_at >= kFreshFor) continue;
-    newest = std::max(newest, news.figures->state->applied);
+    newest = std::max(newest, Index(news.figures->state().applied()));
   }
   return newest;
 }
@@ -184,11 +99,11 @@ Index Report::NewestWhenSampled(Time now, const Question& asked) const {
 // A node behind a slow link does not know what it lacks, so it is also compared with the voters.
 // Only what they had before its sample counts: otherwise every node would lag while there are
 // writes.
-std::uint64_t Report::LagOf(Time now, NodeId id, const News& news) const {
-  const Index applied = news.figures->state->applied;
+std::uint64_t Report::LagOf(Time now, NodeId id, const Figures& figures, Index newest) const {
+  const Index applied(figures.state().applied());
   const std::uint64_t seen =
-      id == roster_.self ? NewestApplied(now) - applied_ : std::max(news.newest, applied) - applied;
-  return std::max(seen, news.figures->unapplied_entries);
+      id == roster_.self ? NewestApplied(now) - applied_ : std::max(newest, applied) - applied;
+  return std::max(seen, figures.unapplied_entries());
 }
 
 void Report::OnAsked(Time now, NodeId id, Micros round_trip) {
@@ -197,11 +112,11 @@ void Report::OnAsked(Time now, NodeId id, Micros round_trip) {
 }
 
 void Report::OnFigures(Time now, Figures figures) {
-  News* const news = Find(figures.id);
-  if (news == nullptr || !figures.state) return;
+  News* const news = Find(NodeId(figures.id()));
+  if (news == nullptr || !figures.has_state()) return;
   // Two voters relay each proxy's figures, and repeat them until the proxy answers again.
-  if (news->figures && news->figures->started_us == figures.started_us &&
-      news->figures->clock_us >= figures.clock_us) {
+  if (news->figures && news->figures->started_us() == figures.started_us() &&
+      news->figures->clock_us() >= figures.clock_us()) {
     return;
   }
   const Index newest = news->asked ? NewestWhenSampled(now, *news->asked) : news->newest;
@@ -240,10 +155,11 @@ bool Report::Connecting(Time now, NodeId id) const {
 }
 
 Contact Report::ContactOf(Time now, const News& news) {
-  if (!news.error.empty()) return Contact::kUnreachable;
-  if (now - news.heard_at >= kFreshFor) return news.skipped ? Contact::kSkipped : Contact::kSilent;
-  if (!news.figures) return news.skipped ? Contact::kSkipped : Contact::kConnecting;
-  return Contact::kOk;
+  if (!news.error.empty()) return NodeReport::UNREACHABLE;
+  if (now - news.heard_at >= kFreshFor)
+    return news.skipped ? NodeReport::SKIPPED : NodeReport::SILENT;
+  if (!news.figures) return news.skipped ? NodeReport::SKIPPED : NodeReport::CONNECTING;
+  return NodeReport::OK;
 }
 
 std::vector<NodeView> Report::Views(Time now) const {
@@ -258,39 +174,43 @@ std::vector<NodeView> Report::Views(Time now) const {
   return views;
 }
 
-void Report::AppendNode(Time now, const NodeView& view, const replica::Registration& node,
-                        std::string& out) const {
+NodeReport Report::Describe(Time now, const NodeView& view,
+                            const replica::Registration& node) const {
   const News& news = news_.at(node.id);
-  const bool fresh = view.figures != nullptr;
-  const NodeId parent = fresh ? news.figures->parent : node.parent;
-  out += fmt::format(
-      R"({{"id":{},"name":{},"role":"{}","zone":{},"url":{},"parent":{},"contact":"{}")",
-      JsonId(node.id), JsonString(node.name), NameOf(node.role), JsonString(node.zone),
-      JsonString(node.client_urls.empty() ? std::string() : node.client_urls.front()),
-      JsonId(parent), kContactNames[static_cast<std::size_t>(view.contact)]);
   const NodeHealth health = HealthOf(view);
-  out += fmt::format(R"(,"status":"{}","level":"{}")", health.status, health.level);
-  if (fresh && !view.figures->unready.empty())
-    out += R"(,"unready":)" + JsonString(view.figures->unready);
-  if (!news.error.empty()) out += R"(,"error":)" + JsonString(news.error);
+  NodeReport out;
+  out.set_id(node.id.value());
+  out.set_name(node.name);
+  out.set_role(static_cast<Role>(node.role));
+  out.set_zone(node.zone);
+  if (!node.client_urls.empty()) out.set_url(node.client_urls.front());
+  out.set_parent(view.figures != nullptr ? view.figures->parent() : node.parent.value());
+  out.set_contact(view.contact);
+  out.set_status(std::string(health.status));
+  out.set_level(std::string(health.level));
+  if (!news.error.empty()) out.set_error(news.error);
   if (view.down() && view.role == NodeRole::kLearner && !node.peer_urls.empty()) {
-    out += R"(,"peer_urls":)" + JsonString(fmt::format("{}", fmt::join(node.peer_urls, ",")));
+    out.set_peer_urls(fmt::format("{}", fmt::join(node.peer_urls, ",")));
   }
-  if (news.figures) out += R"(,"version":)" + JsonString(news.figures->version);
-  if (fresh && node.role != NodeRole::kProxy) {
-    out += fmt::format(R"(,"lag":{})", LagOf(now, node.id, news));
-  }
-  if (fresh) AppendState(*news.figures->state, out);
-  if (fresh) AppendFigures(*news.figures, out);
-  out += '}';
+  if (news.figures) out.set_version(news.figures->version());
+  if (view.figures == nullptr) return out;
+  const Figures& figures = *view.figures;
+  if (!figures.unready().empty()) out.set_unready(figures.unready());
+  if (node.role != NodeRole::kProxy) out.set_lag(LagOf(now, node.id, figures, news.newest));
+  *out.mutable_state() = figures.state();
+  out.mutable_state()->set_staleness_us(StalenessOf(figures.state()));
+  *out.mutable_figures() = ForReport(figures);
+  return out;
 }
 
 ClusterUsage Report::SumUsage(Time now) const {
   ClusterUsage sum;
   for (const replica::Registration& node : roster_.nodes) {
     const News& news = news_.at(node.id);
-    if (news.figures && news.figures->usage && now - news.heard_at < kFreshFor) {
-      sum.usage.Add(*news.figures->usage);
+    load::Usage usage;
+    if (news.figures && now - news.heard_at < kFreshFor &&
+        load::DecodeUsage(news.figures->usage(), usage)) {
+      sum.usage.Add(usage);
       ++sum.nodes;
     } else {
       sum.missing.push_back(node.name);
@@ -299,18 +219,20 @@ ClusterUsage Report::SumUsage(Time now) const {
   return sum;
 }
 
-std::string Report::Json(Time now, std::uint64_t round, const std::vector<Problem>& more) const {
-  std::string out = fmt::format(R"({{"cluster":"{:x}","self":{},"round":{},"omitted":{},"nodes":[)",
-                                roster_.cluster_id, JsonId(roster_.self), round, omitted_);
+ClusterReport Report::Build(Time now) const {
   const std::vector<NodeView> views = Views(now);
+  ClusterReport out;
+  out.set_cluster(fmt::format("{:x}", roster_.cluster_id));
+  out.set_self(roster_.self.value());
+  out.set_omitted(omitted_);
   for (std::size_t i = 0; i < views.size(); ++i) {
-    if (i > 0) out += ',';
-    AppendNode(now, views[i], roster_.nodes[i], out);
+    *out.add_nodes() = Describe(now, views[i], roster_.nodes[i]);
   }
-  out += ']';
-  AppendProblems(views, omitted_, more, out);
-  AppendCapacity(FindCapacity(views), out);
-  return out + "}\n";
+  out.set_leader(FindLeader(views).value());
+  *out.mutable_quorum() = QuorumOf(views);
+  for (Problem& problem : FindProblems(views, omitted_)) *out.add_problems() = std::move(problem);
+  SetCapacity(FindCapacity(views), out);
+  return out;
 }
 
 }  // namespace coppice::ui

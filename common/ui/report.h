@@ -12,7 +12,6 @@
 #include "common/replica/registry/registration.h"
 #include "common/ui/figures.h"
 #include "common/ui/node_view.h"
-#include "common/ui/problems.h"
 #include "common/ui/top.h"
 
 namespace coppice::ui {
@@ -26,7 +25,7 @@ struct Roster {
   void AddIfMissing(replica::Registration node);
 };
 
-// Report holds the latest news of each node, and writes the JSON of /ui/data
+// Report holds the latest news of each node, and makes the ClusterReport of them
 // (docs/operating/status-page.md). Pure. Thread: one loop's.
 class Report {
  public:
@@ -41,6 +40,8 @@ class Report {
 
   // After a pause in polling: a node that was not asked has not failed to answer.
   void Resume(Time now);
+  // After a stall of this process, which says nothing about any other.
+  void Forget(Time now);
 
   // What this process has applied by now. For a proxy: what it knows a voter to have applied.
   void SetApplied(Index applied) { applied_ = applied; }
@@ -56,8 +57,7 @@ class Report {
   // Whether the node has answered lately, or has not had the time to.
   bool Responsive(Time now, NodeId id) const;
   bool Connecting(Time now, NodeId id) const;  // the second of these
-  // `round` tells one report from the next. `more` are added to the nodes' problems.
-  std::string Json(Time now, std::uint64_t round, const std::vector<Problem>& more = {}) const;
+  ClusterReport Build(Time now) const;         // without its round
   // In the order of the roster. They are valid until the report changes.
   std::vector<NodeView> Views(Time now) const;
   ClusterUsage SumUsage(Time now) const;
@@ -81,9 +81,8 @@ class Report {
   static Contact ContactOf(Time now, const News& news);
   Index NewestApplied(Time now) const;
   Index NewestWhenSampled(Time now, const Question& asked) const;
-  std::uint64_t LagOf(Time now, NodeId id, const News& news) const;
-  void AppendNode(Time now, const NodeView& view, const replica::Registration& node,
-                  std::string& out) const;
+  std::uint64_t LagOf(Time now, NodeId id, const Figures& figures, Index newest) const;
+  NodeReport Describe(Time now, const NodeView& view, const replica::Registration& node) const;
 
   Roster roster_;
   std::size_t omitted_ = 0;

@@ -3,7 +3,8 @@
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
-#include "common/api/request_latency.h"
+#include "common/ui/report_json.h"
+#include "common/ui/testing/polled_cluster.h"
 
 namespace coppice::ui {
 namespace {
@@ -19,19 +20,11 @@ Roster RosterOfLearners(std::size_t count) {
 
 Figures FiguresAt(std::uint64_t started_us, std::uint64_t clock_us) {
   Figures figures;
-  figures.id = NodeId(1);
-  figures.state.emplace();
-  figures.started_us = started_us;
-  figures.clock_us = clock_us;
+  figures.set_id(1);
+  figures.mutable_state();
+  figures.set_started_us(started_us);
+  figures.set_clock_us(clock_us);
   return figures;
-}
-
-TEST(Report, NamesAreEscapedAndNeedNotBeUtf8) {
-  Roster roster = RosterOfLearners(1);
-  roster.nodes[0].name = "\"\\\n\xff";
-  Report report;
-  report.SetRoster(kSecond, roster);
-  EXPECT_THAT(report.Json(kSecond, 1), HasSubstr(R"("name":"\"\\\n\ufffd")"));
 }
 
 TEST(Report, RepeatedFiguresDoNotKeepANodeAlive) {
@@ -39,7 +32,7 @@ TEST(Report, RepeatedFiguresDoNotKeepANodeAlive) {
   report.SetRoster(kSecond, RosterOfLearners(1));
   report.OnFigures(kSecond, FiguresAt(1, 50));
   report.OnFigures(3 * kSecond, FiguresAt(1, 50));
-  const std::string json = report.Json(4 * kSecond, 1);
+  const std::string json = ReportJson(report.Build(4 * kSecond));
   EXPECT_THAT(json, HasSubstr(R"("contact":"silent")"));
   EXPECT_THAT(json, Not(HasSubstr("figures")));
 }
@@ -49,22 +42,19 @@ TEST(Report, ARestartedNodeMayHaveAnEarlierClock) {
   report.SetRoster(kSecond, RosterOfLearners(1));
   report.OnFigures(kSecond, FiguresAt(1, 50));
   report.OnFigures(kSecond, FiguresAt(2, 7));
-  EXPECT_THAT(report.Json(kSecond, 1), HasSubstr(R"("clock_us":7,)"));
+  EXPECT_THAT(ReportJson(report.Build(kSecond)), HasSubstr(R"("clock_us":7,)"));
 }
 
-TEST(Report, LeasedReadsAndReadLeasesHaveTheirOwnNames) {
-  Figures figures = FiguresAt(1, 50);
-  figures.latency[api::RequestLatency::kWrites][0] = 4;
-  figures.latency[api::RequestLatency::kLeasedReads][1] = 5;
-  figures.read_lease_prefixes = 3;
-  figures.read_leases_held = 2;
+TEST(Report, ShowsTheFiguresInThePagesForm) {
   Report report;
   report.SetRoster(kSecond, RosterOfLearners(1));
-  report.OnFigures(kSecond, figures);
-  const std::string json = report.Json(kSecond, 1);
-  EXPECT_THAT(json, HasSubstr(R"("write":[4],"leased":[0,5]})"));
-  EXPECT_THAT(json, HasSubstr(R"("read_lease_prefixes":3,)"));
-  EXPECT_THAT(json, HasSubstr(R"("read_leases_held":2,)"));
+  report.OnFigures(kSecond, FromText<Figures>("id: 1 state {} loop_times: [7, 8] write: [4, 0] "
+                                              "leased: [0, 5, 0] load { engine: 9 }"));
+  const std::string json = ReportJson(report.Build(kSecond));
+  EXPECT_THAT(json, HasSubstr(R"("leased":[0,5],"linearizable":[],"serializable":[],"write":[4])"));
+  EXPECT_THAT(json, HasSubstr(R"("loops":[{"awake_us":7,"runnable_us":8}])"));
+  EXPECT_THAT(json, HasSubstr(R"("write_stage":"engine")"));
+  EXPECT_THAT(json, HasSubstr(R"("staleness_us":-1,)"));
 }
 
 // Node 1 is a learner, and node 2 a voter that serves the page.
@@ -77,12 +67,12 @@ struct ReportLagTest : testing::Test {
   }
   void Answer(std::uint64_t id, std::uint64_t applied, std::uint64_t unapplied = 0) {
     Figures figures = FiguresAt(1, 50);
-    figures.id = NodeId(id);
-    figures.state->applied = Index(applied);
-    figures.unapplied_entries = unapplied;
+    figures.set_id(id);
+    figures.mutable_state()->set_applied(applied);
+    figures.set_unapplied_entries(unapplied);
     report.OnFigures(kAnswered, figures);
   }
-  std::string Json() const { return report.Json(kAnswered, 1); }
+  std::string Json() const { return ReportJson(report.Build(kAnswered)); }
 
   static constexpr Time kAnswered = kSecond + 200 * kMillisecond;
   Roster roster = RosterOfLearners(2);
@@ -130,7 +120,7 @@ TEST(Report, LearnersAreLeftOutFirst) {
   roster.nodes.back().role = NodeRole::kVoter;
   Report report;
   report.SetRoster(kSecond, roster);
-  const std::string json = report.Json(kSecond, 1);
+  const std::string json = ReportJson(report.Build(kSecond));
   EXPECT_THAT(json, HasSubstr(R"("omitted":2,)"));
   EXPECT_THAT(json, HasSubstr(R"("role":"voter")"));
 }

@@ -11,6 +11,7 @@ namespace coppice::ui {
 namespace {
 
 constexpr int kJobsMax = 64;
+constexpr std::size_t kCertificatesMax = 8;
 constexpr std::size_t kUnsentBytesMax = 4U << 20;
 
 void SendFrame(io::Connection& connection, io::FrameType type, const std::string& payload) {
@@ -25,21 +26,21 @@ void AddGaugeFigures(const metrics::Registry& metrics, Figures& own) {
   const auto whole = [&metrics](std::string_view gauge, double scale = 1) {
     return static_cast<std::uint64_t>(std::max(metrics.Gauge(gauge), 0.0) * scale);
   };
-  own.resident_bytes = whole("process_resident_memory_bytes");
-  own.memory_limit_bytes = whole("coppice_memory_limit_bytes");
-  own.memory_needed_bytes = whole("coppice_memory_needed_bytes");
-  own.quota_used_bytes = whole("coppice_quota_used_bytes");
-  own.quota_bytes = whole("etcd_server_quota_backend_bytes");
-  own.handshakes_waiting = whole("coppice_handshakes_waiting");
-  own.logins_waiting = whole("coppice_logins_waiting");
-  own.stamps_ahead_us = whole("coppice_stamps_ahead_seconds", kSecond);
-  own.attach_mode = whole("coppice_attach_mode");
-  own.attach_connected = whole("coppice_attach_connected");
-  own.attach_lag_us = whole("coppice_attach_lag_seconds", kSecond);
-  own.attach_lag_revisions = whole("coppice_attach_lag_revisions");
-  own.attach_etcd_alarms = whole("coppice_attach_etcd_alarms");
-  own.attach_etcd_size_bytes = whole("coppice_attach_etcd_size_bytes");
-  own.attach_etcd_quota_bytes = whole("coppice_attach_etcd_quota_bytes");
+  own.set_resident_bytes(whole("process_resident_memory_bytes"));
+  own.set_memory_limit_bytes(whole("coppice_memory_limit_bytes"));
+  own.set_memory_needed_bytes(whole("coppice_memory_needed_bytes"));
+  own.set_quota_used_bytes(whole("coppice_quota_used_bytes"));
+  own.set_quota_bytes(whole("etcd_server_quota_backend_bytes"));
+  own.set_handshakes_waiting(whole("coppice_handshakes_waiting"));
+  own.set_logins_waiting(whole("coppice_logins_waiting"));
+  own.set_stamps_ahead_us(whole("coppice_stamps_ahead_seconds", kSecond));
+  own.set_attach_mode(whole("coppice_attach_mode"));
+  own.set_attach_connected(whole("coppice_attach_connected"));
+  own.set_attach_lag_us(whole("coppice_attach_lag_seconds", kSecond));
+  own.set_attach_lag_revisions(whole("coppice_attach_lag_revisions"));
+  own.set_attach_etcd_alarms(whole("coppice_attach_etcd_alarms"));
+  own.set_attach_etcd_size_bytes(whole("coppice_attach_etcd_size_bytes"));
+  own.set_attach_etcd_quota_bytes(whole("coppice_attach_etcd_quota_bytes"));
 }
 
 // The reason of the first check that fails, or nothing.
@@ -64,9 +65,8 @@ void CountCpu(LoadCounters& counters) {
 
 struct Sampler::Job {
   io::Loop& home;
-  FiguresRequest request;
   Done done;
-  Sample sample{};
+  Draft draft;
 };
 
 Sampler::Sampler(NodeId self, std::int64_t started_us, const metrics::Registry& metrics,
@@ -113,17 +113,17 @@ void Sampler::Take(io::Loop& home, FiguresRequest request, Done done) {
     --jobs_;
     return;
   }
-  auto job = std::make_unique<Job>(Job{home, std::move(request), std::move(done)});
-  Figures& own = job->sample.own;
-  own.id = self_;
-  own.version = BuildVersion();
-  own.started_us = static_cast<std::uint64_t>(started_us_);
-  own.clock_us = static_cast<std::uint64_t>(home.now());
-  own.errors = metrics_.Total("coppice_request_errors_total");
-  own.merged_reads = metrics_.Total("coppice_proxy_coalesced_total");
-  own.queued_reads = metrics_.Total("coppice_proxy_held_total");
-  own.namespaces_digest = namespaces_digest_;
-  namespaces_.Offer(namespaces_digest_, job->request, job->sample);
+  auto job = std::make_unique<Job>(Job{home, std::move(done), {std::move(request)}});
+  Figures& own = *job->draft.sample.mutable_own();
+  own.set_id(self_.value());
+  own.set_version(std::string(BuildVersion()));
+  own.set_started_us(static_cast<std::uint64_t>(started_us_));
+  own.set_clock_us(static_cast<std::uint64_t>(home.now()));
+  own.set_errors(metrics_.Total("coppice_request_errors_total"));
+  own.set_merged_reads(metrics_.Total("coppice_proxy_coalesced_total"));
+  own.set_queued_reads(metrics_.Total("coppice_proxy_held_total"));
+  own.set_namespaces_digest(namespaces_digest_);
+  namespaces_.Offer(namespaces_digest_, job->draft.request, job->draft.sample);
   AddGaugeFigures(metrics_, own);
   Visit(0, std::move(job));
 }
@@ -132,17 +132,21 @@ void Sampler::Visit(std::size_t index, std::unique_ptr<Job> job) {
   io::Loop& loop = index < stages_.size() ? stages_[index].loop : job->home;
   loop.Post([this, alive = alive_, index, job = std::move(job)]() mutable {
     if (!*alive) return;
+    Figures& own = *job->draft.sample.mutable_own();
     if (index == stages_.size()) {
       --jobs_;
-      return job->done(std::move(job->sample));
+      own.set_usage(load::EncodeUsage(job->draft.usage));
+      return job->done(std::move(job->draft.sample));
     }
     Stage& stage = stages_[index];
-    job->sample.own.loops.push_back(FiguresOf(stage));
+    const LoopFigures times = FiguresOf(stage);
+    own.add_loop_times(times.awake_us);
+    own.add_loop_times(times.runnable_us);
     if (index == 0 && http_) {
-      job->sample.own.load = Load();
-      job->sample.own.unready = WhyUnready(http_);
+      *own.mutable_load() = Load();
+      own.set_unready(WhyUnready(http_));
     }
-    if (stage.read) stage.read(job->sample, job->request);
+    if (stage.read) stage.read(job->draft);
     Visit(index + 1, std::move(job));
   });
 }
@@ -169,12 +173,22 @@ std::uint64_t CountReads(const api::RequestLatency& latency) {
   return calls - CountOf(latency.histograms()[api::RequestLatency::kWrites]);
 }
 
+void AddCertificates(const tls::Monitor& monitor, Figures& own) {
+  std::vector<std::string> invalid;
+  std::vector<std::string> due;
+  monitor.Describe(invalid, due);
+  invalid.resize(std::min(invalid.size(), kCertificatesMax));
+  due.resize(std::min(due.size(), kCertificatesMax));
+  own.mutable_invalid_certificates()->Add(invalid.begin(), invalid.end());
+  own.mutable_due_certificates()->Add(due.begin(), due.end());
+}
+
 void SendSample(io::Connection& connection, const Sample& sample) {
-  SendFrame(connection, io::kFiguresFrame, EncodeSample(sample));
+  SendFrame(connection, io::kFiguresFrame, sample.SerializeAsString());
 }
 
 void RequestFigures(io::Connection& connection, const FiguresRequest& request) {
-  SendFrame(connection, io::kFiguresRequestFrame, EncodeFiguresRequest(request));
+  SendFrame(connection, io::kFiguresRequestFrame, request.SerializeAsString());
 }
 
 }  // namespace coppice::ui

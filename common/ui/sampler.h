@@ -17,9 +17,13 @@
 #include "common/base/metrics.h"
 #include "common/io/loop.h"
 #include "common/io/thread_cpu.h"
+#include "common/io/transport/figure_frames.h"
 #include "common/io/transport/transport.h"
+#include "common/load/usage.h"
 #include "common/rpc/server.h"
+#include "common/tls/monitor.h"
 #include "common/ui/figures.h"
+#include "common/ui/load_window.h"
 #include "common/ui/namespace_lists.h"
 
 namespace coppice::ui {
@@ -29,8 +33,14 @@ namespace coppice::ui {
 // the running of the loops.
 class Sampler {
  public:
+  // A sample while it passes from loop to loop.
+  struct Draft {
+    FiguresRequest request;
+    Sample sample{};
+    load::Usage usage{};
+  };
   // Adds a loop's part to the sample, on that loop.
-  using Read = std::function<void(Sample& sample, const FiguresRequest& request)>;
+  using Read = std::function<void(Draft& draft)>;
   // The same for the load. `times` are those of the loop. One loop sets `cores` to the CPU quota.
   using Count = std::function<void(const LoopFigures& times, LoadCounters& counters)>;
   using Done = std::function<void(Sample sample)>;
@@ -84,6 +94,8 @@ class Sampler {
 // The successful reads among the calls in `latency`.
 std::uint64_t CountReads(const api::RequestLatency& latency);
 std::uint64_t CountOf(const metrics::Histogram& histogram);
+
+void AddCertificates(const tls::Monitor& monitor, Figures& own);
 
 // Sends frame kFigures, unless the peer has stopped reading.
 void SendSample(io::Connection& connection, const Sample& sample);

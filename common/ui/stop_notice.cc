@@ -31,7 +31,9 @@ StopNotice::~StopNotice() {
 }
 
 void StopNotice::OnUp(links::Link& /*link*/, io::Connection& connection) {
-  RequestFigures(connection, {.stopping = true});
+  FiguresRequest notice;
+  notice.set_stopping(true);
+  RequestFigures(connection, notice);
 }
 
 void StopNotice::OnFrame(links::Link& link, const io::Frame& frame) {

@@ -17,7 +17,7 @@ nlohmann::json LoadJson(const load::Cost& cost) {
 
 }  // namespace
 
-std::string TopJson(const load::Usage& usage) {
+nlohmann::json TopJson(const load::Usage& usage) {
   nlohmann::json top = {{"total", LoadJson(usage.total)}};
   for (std::size_t i = 0; i < load::kDimensions; ++i) {
     nlohmann::json entries = nlohmann::json::array();
@@ -27,7 +27,7 @@ std::string TopJson(const load::Usage& usage) {
     top[std::string(load::kDimensionNames[i])] = {{"error", LoadJson(usage.rankings[i].error)},
                                                   {"entries", std::move(entries)}};
   }
-  return top.dump();
+  return top;
 }
 
 }  // namespace coppice::ui

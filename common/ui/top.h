@@ -1,6 +1,7 @@
 #pragma once
 
 #include <cstdint>
+#include <nlohmann/json_fwd.hpp>
 #include <string>
 #include <vector>
 
@@ -16,6 +17,6 @@ struct ClusterUsage {
 };
 
 // Returns the value of "top" in /ui/data (docs/internals/status-page.md). Pure.
-std::string TopJson(const load::Usage& usage);
+nlohmann::json TopJson(const load::Usage& usage);
 
 }  // namespace coppice::ui

@@ -39,10 +39,10 @@ ARROWS = {
     "client": {"rpc", "proto", "base"},
     # Restores backups and reads data directories, so it knows their layout and can replay a log.
     "ctl": {"client", "process", "api", "archive", "backup", "mvcc", "mvcc_types", "mvcc_rocksdb", "state", "wal",
-            "io", "proto", "base"},
+            "ui", "io", "proto", "base"},
     "process": {"api", "auth", "load", "replica", "rpc", "tls", "trace", "io", "base"},
     "links": {"api", "auth", "replica", "mvcc_types", "trace", "io", "proto", "base"},
-    "ui": {"links", "api", "auth", "load", "rpc", "replica", "io", "base"},
+    "ui": {"links", "api", "auth", "load", "rpc", "replica", "tls", "io", "proto", "base"},
     # What voters and learners share.
     "node": {"ui", "links", "process", "api", "auth", "backup", "rpc", "state", "replica", "mvcc", "mvcc_types",
              "io", "load", "trace", "proto", "base"},

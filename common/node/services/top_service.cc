@@ -4,6 +4,7 @@
 
 #include "common/api/errors.h"
 #include "common/node/services/response.h"
+#include "common/ui/gatherer.h"
 #include "coppice.pb.h"
 
 namespace coppice::node {
@@ -44,7 +45,7 @@ void TopService::Top(const api::Request& request, std::unique_ptr<api::Replier> 
   if (waiting_.size() == 1) poll_();
 }
 
-void TopService::Answer(const ui::Gatherer::Round& round) {
+void TopService::Answer(const ui::Round& round) {
   const ui::ClusterUsage& cluster = round.usage;
   const auto& rankings = cluster.usage.rankings;
   coppice::TopResponse response;

@@ -8,7 +8,10 @@
 #include "common/api/node.h"
 #include "common/node/requests/state_access.h"
 #include "common/node/services/method_table.h"
-#include "common/ui/gatherer.h"
+
+namespace coppice::ui {
+struct Round;
+}
 
 namespace coppice::node {
 
@@ -21,7 +24,7 @@ class TopService {
   void Register(MethodTable& table);
   // Before the loop runs. Each call of `poll` is followed by one of Answer.
   void SetPoll(std::function<void()> poll) { poll_ = std::move(poll); }
-  void Answer(const ui::Gatherer::Round& round);
+  void Answer(const ui::Round& round);
   void Top(const api::Request& request, std::unique_ptr<api::Replier> replier);
 
  private:

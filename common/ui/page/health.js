@@ -1,17 +1,19 @@
 // The model's part for whoever is on call: space and recent events.
 
-import {names, shorten} from './format.js';
+import {compareText, duration, names, shorten} from './format.js';
 
+const ELECTED = 1;
 const LEFT = 6;
 const STOPPED = 7;
 const UNREACHABLE = 8;
 const REACHABLE = 9;
+const STALLED = 10;
 const EVENTS_MAX = 64;
 const SKEW_US = 10e6;  // between two voters' sightings of one event
 const ALARM_NAMES = {2: 'NOSPACE', 4: 'CORRUPT', 256: 'DIVERGED'};
 // By ClusterEvent::Kind: the level and the text.
 const EVENTS = {
-  1: ({name, number}) => ['warning', `${name} was elected leader in term ${number}`],
+  [ELECTED]: ({name, number}) => ['warning', `${name} was elected leader in term ${number}`],
   2: ({number}) => ['error', `Alarm ${ALARM_NAMES[number] ?? number} was raised`],
   3: ({number}) => ['ok', `Alarm ${ALARM_NAMES[number] ?? number} was cleared`],
   4: ({name, role}) => ['ok', `${name} joined as a ${role}`],
@@ -21,9 +23,12 @@ const EVENTS = {
   [STOPPED]: ({name, role}) => ['quiet', `${name}, a ${role}, was stopped`],
   [UNREACHABLE]: ({name}) => ['error', `${name}, a voter, became unreachable`],
   [REACHABLE]: ({name}) => ['ok', `${name}, a voter, became reachable again`],
+  [STALLED]: ({seenBy, number}) => ['error',
+    `${names([...seenBy].sort((a, b) => compareText(a.name, b.name)))} stalled for ${duration(Math.round(number / 1e6) * 1e6)}`],
 };
 
-const isOutage = ({kind}) => kind === UNREACHABLE || kind === REACHABLE;
+const isSighting = ({kind}) => kind === UNREACHABLE || kind === REACHABLE;
+const isOutage = (event) => isSighting(event) || event.kind === STALLED;
 
 // The node that is closest to a limit, or null if none reports one.
 function fullest(nodes, usedField, limitField) {
@@ -44,33 +49,39 @@ export function spaceOf(nodes) {
 const sightingsOf = (voter) => voter.figures.events.filter((event) => event.kind in EVENTS)
     .map((event) => ({...event, ageUs: Math.max(voter.figures.clock_us - event.at_us, 0), seenBy: [voter]}));
 
-// The periods in which `voter` could not reach `witness`, each with what it saw meanwhile.
-function gapsOf(witness, voter) {
-  const gaps = [];
-  let open = null;
-  for (const event of sightingsOf(voter)) {
-    if (event.id === witness.id && event.kind === UNREACHABLE) {
-      open = {fromUs: event.ageUs, toUs: 0, events: []};
-      gaps.push(open);
-    } else if (open && event.id === witness.id && event.kind === REACHABLE) {
-      open.toUs = event.ageUs;
-      open = null;
-    } else if (!isOutage(event)) {
-      open?.events.push(event);
+// The periods in which `witness` was stalled, or one of the `others` could not reach it.
+function gapsOf(witness, others) {
+  const gaps = sightingsOf(witness).filter(({kind}) => kind === STALLED)
+      .map(({ageUs, number}) => ({fromUs: ageUs, toUs: ageUs - number}));
+  for (const voter of others) {
+    let open = null;
+    for (const {kind, ageUs} of sightingsOf(voter).filter(({id}) => id === witness.id)) {
+      if (kind === UNREACHABLE) {
+        open = {fromUs: ageUs, toUs: 0};
+        gaps.push(open);
+      } else if (open && kind === REACHABLE) {
+        open.toUs = ageUs;
+        open = null;
+      }
     }
   }
   return gaps;
 }
 
-// Makes one event of those that several voters saw. A voter that was away sees a change only when it
-// returns. The result is newest first.
+// Makes one event of those that several voters saw, at the time of the first. A voter that was away
+// sees a change only when it returns. The result is newest first.
 function merge(sightings, gaps) {
   const sameGap = (first, later) => !isOutage(first) &&
       gaps.some(({fromUs, toUs}) => first.ageUs <= fromUs + SKEW_US && later.ageUs >= toUs - SKEW_US);
+  // A term has only one election.
+  const sameTime = (first, later) =>
+    first.kind === ELECTED || first.ageUs - later.ageUs < SKEW_US || sameGap(first, later);
+  const sameNumber = (first, later) =>
+    first.kind === STALLED ? Math.abs(first.number - later.number) < 2e6 : first.number === later.number;
   const merged = [];
   for (const event of sightings.sort((a, b) => b.ageUs - a.ageUs)) {
-    const twin = merged.findLast((first) => ['kind', 'id', 'number'].every((key) => first[key] === event[key]) &&
-        !first.seenBy.includes(event.seenBy[0]) && (first.ageUs - event.ageUs < SKEW_US || sameGap(first, event)));
+    const twin = merged.findLast((first) => first.kind === event.kind && first.id === event.id &&
+        !first.seenBy.includes(event.seenBy[0]) && sameNumber(first, event) && sameTime(first, event));
     if (twin) twin.seenBy.push(...event.seenBy);
     else merged.push(event);
   }
@@ -78,9 +89,9 @@ function merge(sightings, gaps) {
 }
 
 // The events of the witness, which is the voter that has run longest and is not cut off from the
-// leader. The other voters add outages, and what happened while the witness was away. Their other
-// events are left out, because a voter that starts sees old changes as new. Null if no voter reports
-// events.
+// leader. The other voters add outages, elections, and what happened while the witness was away. Their
+// other events are left out, because a voter that starts sees old changes as new. Null if no voter
+// reports events.
 export function eventsOf(nodes) {
   const cutOff = (node) => Number(!node.state.leader);
   const voters = nodes.filter((node) => node.role === 'voter' && node.figures?.events)
@@ -92,12 +103,13 @@ export function eventsOf(nodes) {
   const wasStopped = (event, i, all) => event.kind === LEFT && i === all.findLastIndex(({id}) => id === event.id) &&
       voters.some((voter) => !cutOff(voter) && lastOf(voter, event.id)?.kind === STOPPED);
   const own = sightingsOf(witness).map((event, i, all) => wasStopped(event, i, all) ? {...event, kind: STOPPED} : event);
-  const gaps = others.flatMap((voter) => gapsOf(witness, voter));
-  const outages = others.flatMap(sightingsOf).filter(isOutage);
-  const list = merge([...own, ...outages, ...gaps.flatMap((gap) => gap.events)], gaps).map((event) => {
+  const gaps = gapsOf(witness, others);
+  const added = others.flatMap(sightingsOf).filter((event) => isOutage(event) || event.kind === ELECTED ||
+      gaps.some(({fromUs, toUs}) => toUs <= event.ageUs && event.ageUs <= fromUs));
+  const list = merge([...own, ...added], gaps).map((event) => {
     const [level, text] = EVENTS[event.kind]({...event, name: shorten(event.name || event.id || '', 40)});
     // A voter that is cut off takes all the others for unreachable.
-    const lone = isOutage(event) && event.seenBy.length === 1 && voters.length > 2;
+    const lone = isSighting(event) && event.seenBy.length === 1 && voters.length > 2;
     return {...event, level, text: lone ? `${text} (seen only by ${names(event.seenBy)})` : text};
   });
   return {witness, list};

@@ -4,6 +4,14 @@ import {h, meter} from './dom.js';
 import {compareText, count, duration, percent, release, whole} from './format.js';
 
 const TIER_ORDER = ['leader', 'follower', 'proxy', 'learner'];
+const NAME_TAIL = 5;
+
+// The style sheet cuts the head to the column's width, because replicas' names differ at their ends.
+function nameView(name) {
+  const letters = [...name];
+  if (letters.length <= 2 * NAME_TAIL) return name;
+  return [h('span', {class: 'head'}, letters.slice(0, -NAME_TAIL).join('')), letters.slice(-NAME_TAIL).join('')];
+}
 
 function trendView(node) {
   const top = Math.max(1, ...node.trend);
@@ -14,13 +22,14 @@ function trendView(node) {
 
 // `key` is what a column sorts by, and what it shows unless it has a `view`.
 const COLUMNS = [
-  {label: 'Name', key: (node) => node.name, hint: (node) => `${node.name}\n${node.url}\nID ${node.id}`},
+  {label: 'Name', key: (node) => node.name, view: (node) => nameView(node.name),
+    hint: (node) => `${node.name}\n${node.url}\nID ${node.id}`},
   {label: 'Role', key: (node) => TIER_ORDER.indexOf(node.tier),
     view: (node) => h('span', {class: `tag ${node.tier}`}, node.tier)},
   {label: 'Status', key: (node) => node.status, hint: (node) => node.error,
     view: (node) => h('span', {class: `status ${node.level}`}, node.status)},
   {label: 'Zone', key: (node) => node.zone},
-  {label: 'Upstream', key: (node) => node.upstream},
+  {label: 'Upstream', key: (node) => node.upstream, view: (node) => nameView(node.upstream)},
   {label: 'Version', key: (node) => node.version ?? '',
     view: (node) => release(node.version), hint: (node) => node.version},
   {label: 'Lag', number: true, key: (node) => node.lag, view: (node) => whole(node.lag)},

@@ -1,7 +1,10 @@
 #!/usr/bin/python3
 """Nodes advertise ports where nothing listens. With the argument `long`, it waits for the leader's log."""
 
+import contextlib
 import re
+import select
+import socket
 import sys
 
 import harness
@@ -34,7 +37,30 @@ def a_client_url_of_another_network_is_no_failure():
         eventually(lambda: shows(["ok", "unreachable", "ok"], "p1"))
 
 
+def hung_client_urls_are_called_side_by_side():
+    """The URLs lead to sockets that never answer. Each is called before the first call times out."""
+    with contextlib.ExitStack() as stack:
+        sockets = [stack.enter_context(socket.create_server((harness.HOST, 0))) for _ in range(3)]
+        cluster = stack.enter_context(harness.coppice(1))
+        for each in sockets:
+            url = f"http://{harness.HOST}:{each.getsockname()[1]}"
+            cluster.config["extra"]["learner"] = [f"--advertise-client-urls={url}"]
+            name = cluster.add("l")
+            cluster.start(name)
+            cluster.wait_ready([name])
+        voter = cluster.node("v1").client
+        eventually(lambda: coppicectl(voter, "cluster", "--dial-timeout=100ms").count(" ok ") == 4)
+        for each in sockets:
+            while select.select([each], [], [], 0)[0]:
+                each.accept()[0].close()
+        command = coppicectl.start(voter, "cluster", "--dial-timeout=10m", "--command-timeout=10m")
+        stack.callback(command.wait)
+        stack.callback(command.kill)
+        eventually(lambda: len(select.select(sockets, [], [], 0)[0]) == len(sockets))
+
+
 if __name__ == "__main__":
     results = harness.Results()
-    results.each([the_wrong_address_is_named, a_client_url_of_another_network_is_no_failure])
+    results.each([the_wrong_address_is_named, a_client_url_of_another_network_is_no_failure,
+                  hung_client_urls_are_called_side_by_side])
     sys.exit(results.close())

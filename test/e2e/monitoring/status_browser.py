@@ -184,6 +184,24 @@ def a_phone_keeps_the_names_in_view(page):
             page.resize(1360, 900)
 
 
+def a_phone_tells_pods_apart(page):
+    def report():
+        made = status_mock.made_up_report(1)
+        for node, suffix in zip(made["nodes"], ("x2k9q", "m4wmw")):
+            node["name"] = "coppice-proxy-7d5c8b6f94-" + suffix
+        return made
+
+    with status_mock.serve(report) as url:
+        page.resize(375, 700)
+        try:
+            page.open(url)
+            eventually(lambda: "coppice-proxy-7d5c8b6f94-m4wmw" in rows(page))
+            assert page.evaluate("""[...document.querySelectorAll('#nodes td:first-child')].every(
+                (cell) => cell.scrollWidth <= cell.clientWidth && cell.clientWidth < innerWidth / 2)""")
+        finally:
+            page.resize(1360, 900)
+
+
 def an_outage_is_explained(page, cluster):
     page.open(f"http://{cluster.node('v3').metrics}/ui")
     eventually(lambda: rows(page))
@@ -349,7 +367,7 @@ def main():
         for case in (computations_are_right, a_hundred_learners_stay_usable, read_leases_show_while_prefixes_are_marked,
                      etcd_is_the_root_while_attached, trouble_is_ranked_and_the_top_lists_sort,
                      the_busiest_write_stage_is_shown, a_healthy_leader_does_not_look_unreachable,
-                     a_phone_keeps_the_names_in_view, a_login_shows_the_data):
+                     a_phone_keeps_the_names_in_view, a_phone_tells_pods_apart, a_login_shows_the_data):
             results.case(case.__name__, case, page)
         with harness.coppice(3, 0, 1) as cluster:
             for case in (a_new_learner_appears_and_takes_load, a_hostile_name_stays_text, a_crash_is_told_from_a_stop,

@@ -114,6 +114,26 @@ async () => {
   expect('a lone sighting names its voter', merged.map(({text}) => text).filter((text) => text.includes('only')),
       ['w, a voter, became unreachable (seen only by v)']);
 
+  const stalled = 10;
+  const texts = (...voters) => update(...voters).events.list.map(({text, ageUs}) => [text, ageUs / 1e6]).reverse();
+  const withStall = (voter) => {
+    for (const event of voter.figures.events) {
+      if (event.kind === stalled) Object.assign(event, {id: null, number: 20e6 + voter.figures.started_us * 1e5});
+    }
+    return voter;
+  };
+  const watched = [[elected, 'w', 119], [joined, 'l', 118], [unreachable, 'v', 115], [reachable, 'v', 100]];
+  const kept = [['w was elected leader in term 0', 119], ['l joined as a learner', 118],
+    ['v, a voter, became unreachable', 115], ['v, a voter, became reachable again', 100]];
+  expect('what happened during the leader\'s stall keeps its time',
+      texts(withStall(history('v', 1, [[stalled, '', 120], [elected, 'w', 99], [joined, 'l', 99]])),
+          history('w', 2, watched), history('x', 3, watched)), [['v stalled for 20 s', 120], ...kept]);
+  expect('an election that the witness missed', texts(history('v', 1, []), history('w', 2, watched.slice(0, 1))),
+      kept.slice(0, 1));
+  expect('a stall of all voters is one event',
+      texts(...['v', 'w', 'x'].map((id, i) => withStall(history(id, i + 1, [[stalled, '', 120]])))),
+      [['v, w, x stalled for 20 s', 120]]);
+
   const at = (timeMs, seconds) => model.update(report([node('a', 'learner', seconds)]), timeMs);
   at(9000, 6);
   expect('the clock is set back', at(5000, 7).history.filter((point) => point.timeMs > 5000), []);

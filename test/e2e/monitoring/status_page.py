@@ -22,7 +22,7 @@ from support.status_setup import HOSTILE, ODD_PREFIX_SHOWN, ODD_USER_SHOWN, add_
 
 ROOT = {"name": "root", "password": "secret"}
 SOURCE, PREFIX = "127.0.0.74", "/hidden-prefix/"
-STOPPED, UNREACHABLE, REACHABLE = 7, 8, 9  # ui::ClusterEvent::Kind
+STOPPED, UNREACHABLE, REACHABLE, STALLED = 7, 8, 9, 10  # ui::ClusterEvent::Kind
 PAGE = os.path.join(harness.ROOT, "common", "ui", "page")
 
 
@@ -217,6 +217,27 @@ def a_voters_outage_is_recorded(cluster):
     eventually(lambda: events_of("v3")[-2:] == [UNREACHABLE, REACHABLE], every_s=0.2)
 
 
+def resumed_voters_record_their_stall_and_blame_nobody(cluster):
+    def kinds(voter, name):
+        return [event["kind"] for event in nodes_at(cluster.node(voter))[voter].get("figures", {}).get("events", [])
+                if event["name"] == name and event["kind"] >= UNREACHABLE]
+    paused = ("v2", "v3")
+    before = [kinds(name, "v1") for name in paused]
+    stalls = [kinds(name, "").count(STALLED) for name in paused]
+    for name in paused:
+        cluster.signal(name, signal.SIGSTOP)
+    try:
+        eventually(lambda: all(kinds("v1", name)[-1:] == [UNREACHABLE] for name in paused), every_s=0.2)
+    finally:
+        for name in paused:
+            cluster.signal(name, signal.SIGCONT)
+    assert [nodes_at(cluster.node(name))["v1"]["contact"] for name in paused].count("unreachable") == 0
+    eventually(lambda: all(kinds("v1", name)[-1:] == [REACHABLE] for name in paused), every_s=0.2)
+    eventually(lambda: all(kinds(name, "").count(STALLED) > had for name, had in zip(paused, stalls)), every_s=0.2)
+    eventually(lambda: [kinds(name, "v1") for name in paused] == before, every_s=0.2)
+    cluster.wait_ready(["v1", *paused])
+
+
 def it_reports_without_a_leader(cluster):
     cluster.kill("v1")
     cluster.signal("v2", signal.SIGSTOP)
@@ -387,7 +408,8 @@ def main():
         for case in (every_tier_serves_the_files, other_methods_and_paths_are_refused, every_tier_sees_all_nodes,
                      calls_are_counted_and_keys_stay_private, read_leases_are_reported_without_their_prefixes,
                      names_need_the_flag, browsers_share_rounds, an_alarm_names_its_member, clean_stops_are_recorded,
-                     a_voters_outage_is_recorded, it_reports_without_a_leader):
+                     a_voters_outage_is_recorded, resumed_voters_record_their_stall_and_blame_nobody,
+                     it_reports_without_a_leader):
             results.case(case.__name__, case, cluster)
     with harness.coppice(1, 1, 1, auth_flags("--ui-show-names")) as cluster:
         for case in (the_flag_shows_names, data_needs_a_login, a_session_opens_only_the_page,
