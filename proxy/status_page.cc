@@ -4,6 +4,7 @@
 #include <cstddef>
 #include <utility>
 
+#include "common/process/listen_check.h"
 #include "common/process/listeners.h"
 #include "common/process/page_logins.h"
 #include "proxy/proxy.h"
@@ -30,21 +31,23 @@ Index AppliedByVoters(const BackendTable& table) {
 
 }  // namespace
 
-StatusPage::StatusPage(Proxy& proxy, NodeId self)
+StatusPage::StatusPage(Proxy& proxy, NodeId self, const process::CommonFlags& flags)
     : proxy_(proxy),
       self_(self),
       quota_time_(proxy.loop(0).loop(), proxy.runtime().host(), quota_, /*refreshes=*/true),
-      sampler_(self, proxy.runtime().host().clock().UnixMicros(), proxy.metrics()) {
+      sampler_(self, proxy.runtime().host().clock().UnixMicros(), proxy.metrics(),
+               process::NamespacesOf(flags)) {
   for (int i = 0; i < proxy.runtime().io_count(); ++i) {
     sampler_.AddLoop(
-        proxy.loop(i).loop(),
-        [this, i](ui::Sample& sample, bool /*with_proxies*/) { ReadLoop(i, sample.own); },
+        proxy.loop(i).loop(), [this, i](ui::Sampler::Draft& draft) { ReadLoop(i, draft); },
         [this, i](const ui::LoopFigures& times, ui::LoadCounters& counters) {
           CountLoop(i, times, counters);
         });
   }
   proxy.loop(0).pool().SetOnFiguresRequest(
-      [this](std::uint64_t connection) { SendFigures(connection); });
+      [this](std::uint64_t connection, std::string_view request) {
+        SendFigures(connection, request);
+      });
 }
 
 void StatusPage::Start(metrics::Registry& registry) {
@@ -52,7 +55,7 @@ void StatusPage::Start(metrics::Registry& registry) {
   registry.AddGauge(
       "coppice_busy_ratio",
       "Recent mean utilization of the I/O loops, or that of the CPUs or the CPU quota", {},
-      [this] { return static_cast<double>(sampler_.Load(1).mean) / 100; });
+      [this] { return static_cast<double>(sampler_.Load(1).mean()) / 100; });
 }
 
 void StatusPage::CountLoop(int index, const ui::LoopFigures& times, ui::LoadCounters& counters) {
@@ -91,28 +94,28 @@ void StatusPage::AnnounceStop(std::function<void()> done) {
   stop_notice_.emplace(first.loop(), first.transport(), MakeRoster({}), std::move(done));
 }
 
-void StatusPage::ReadLoop(int index, ui::Figures& own) const {
+void StatusPage::ReadLoop(int index, ui::Sampler::Draft& draft) const {
   ProxyLoop& loop = proxy_.loop(index);
+  ui::Figures& own = *draft.sample.mutable_own();
   if (index == 0) {
-    replica::NodeState& state = own.state.emplace();
-    state.id = self_;
-    state.role = NodeRole::kProxy;
-    state.ready = loop.ready();
-    state.draining = loop.draining();
-    state.alarms = loop.pool().alarms();
-    proxy_.certificates().Describe(own.invalid_certificates, own.due_certificates);
+    ui::State& state = *own.mutable_state();
+    state.set_id(self_.value());
+    state.set_role(ui::PROXY);
+    state.set_ready(loop.ready());
+    state.set_draining(loop.draining());
+    state.set_alarms(loop.pool().alarms());
+    ui::AddCertificates(proxy_.certificates(), own);
   }
-  const auto& latency = loop.edge_metrics().latency().histograms();
-  for (std::size_t kind = 0; kind < latency.size(); ++kind) own.AddLatency(kind, latency[kind]);
-  if (!own.usage) own.usage.emplace();
-  own.usage->Add(loop.meter().Report());
-  own.watchers += loop.watches().watchers();
-  own.subscriptions += loop.watches().subscriptions() - loop.watches().feeds().fed();
+  ui::AddLatency(loop.edge_metrics().latency().histograms(), own);
+  draft.usage.Add(loop.meter().Report());
+  own.set_watchers(own.watchers() + loop.watches().watchers());
+  own.set_subscriptions(own.subscriptions() + loop.watches().subscriptions() -
+                        loop.watches().feeds().fed());
 }
 
-void StatusPage::SendFigures(std::uint64_t connection) {
+void StatusPage::SendFigures(std::uint64_t connection, std::string_view request) {
   ProxyLoop& first = proxy_.loop(0);
-  sampler_.Take(first.loop(), /*with_proxies=*/false,
+  sampler_.Take(first.loop(), ui::DecodeFiguresRequest(request),
                 [&first, connection](const ui::Sample& sample) {
                   if (io::Connection* const voter = first.pool().FindConnection(connection)) {
                     ui::SendSample(*voter, sample);

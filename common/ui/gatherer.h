@@ -22,6 +22,17 @@ namespace coppice::ui {
 // How to dial the peer port of `node`. Empty if it has no peer URL.
 std::optional<links::Link::Options> PeerLinkOptions(const replica::Registration& node);
 
+// The result of one poll. Its JSON is that of a ClusterReport.
+struct Round {
+  std::string json;        // has no keys, namespaces, users or client addresses
+  std::string named_json;  // for root, if that would differ: it names namespaces
+  ClusterUsage usage;
+
+  const std::string& Json(bool with_names) const {
+    return with_names && !named_json.empty() ? named_json : json;
+  }
+};
+
 // Gatherer polls the cluster for the status page, coppicectl and metrics. A request starts a round,
 // unless the last one is recent: every voter and learner is asked for its figures over a peer
 // connection, and two voters also for those of the proxies. All requests share the round's report.
@@ -36,10 +47,6 @@ class Gatherer final : private links::Link::Observer {
   static constexpr Micros kIdleAfter = 10 * kSecond;
   static constexpr std::size_t kLinksMax = 256;
 
-  struct Round {
-    std::string json;  // has no keys, users or client addresses
-    ClusterUsage usage;
-  };
   using RoundPtr = std::shared_ptr<const Round>;
   using Done = std::function<void(RoundPtr round)>;
 
@@ -53,7 +60,8 @@ class Gatherer final : private links::Link::Observer {
   // Calls `done` within kRoundTimeout, perhaps at once. The caller limits how many calls wait.
   void Get(Done done);
   // The same without the cost of a Round. Only the latest call waits.
-  void GetCapacity(std::function<void(const Capacity&)> done);
+  using OnSummary = std::function<void(const Capacity& capacity, std::size_t overlaps)>;
+  void GetSummary(OnSummary done);
 
  private:
   struct Peer {
@@ -72,6 +80,8 @@ class Gatherer final : private links::Link::Observer {
   void OnFailed(links::Link& link, const Status& reason) override;
 
   void WarnIfUnreachable(NodeId id, const Status& reason);
+  void NoticeStall();
+  void ScheduleTick();
   void BeginRound();
   void UpdatePeers();
   Peer Dial(const replica::Registration& node);
@@ -83,6 +93,7 @@ class Gatherer final : private links::Link::Observer {
   void OnSample(Sample sample);
   void StopAwaiting(NodeId node);
   void EndRound();
+  Round MakeRound(NodeViews views, const NamespaceOverlaps& overlaps) const;
   void Sleep();
 
   io::Loop& loop_;
@@ -91,6 +102,7 @@ class Gatherer final : private links::Link::Observer {
   const std::function<Roster()> roster_;
   const std::function<Index()> applied_;
   Report report_;
+  NamespaceLists namespaces_;
   std::map<NodeId, Peer> peers_;
   RoundPtr last_;  // null while idle, or if nobody asked for the last round's
   std::uint64_t round_ = 0;
@@ -98,9 +110,11 @@ class Gatherer final : private links::Link::Observer {
   int relays_wanted_ = 0;  // voters that this round may still ask for the proxies
   std::set<NodeId> awaited_;
   std::vector<Done> waiting_;
-  std::function<void(const Capacity&)> on_capacity_;
+  OnSummary on_summary_;
   io::Loop::TimerId round_timer_ = 0;  // set while a round is open
   io::Loop::TimerId idle_timer_ = 0;
+  Time due_ = kNever;     // when one of those timers runs at the latest
+  bool stalled_ = false;  // since the last round began
 };
 
 }  // namespace coppice::ui
