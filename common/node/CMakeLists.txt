@@ -31,14 +31,14 @@ coppice_library(node
     read_lease/board.cc
     read_lease/held_writes.cc
     read_lease/read_leases.cc
+    reads/long_reads.cc
+    reads/range_parts.cc
+    reads/reads.cc
     requests/detour.cc
     requests/etcd_relay.cc
     requests/leader_forwarder.cc
-    requests/long_reads.cc
     requests/password_work.cc
-    requests/range_parts.cc
     requests/read_grant.cc
-    requests/reads.cc
     requests/side_work.cc
     requests/state_access.cc
     requests/write_cost.cc
@@ -103,9 +103,9 @@ coppice_test(node_test
     read_lease/board_test.cc
     read_lease/held_writes_test.cc
     read_lease/io_loop_test.cc
+    reads/reads_test.cc
     requests/pending_writes_test.cc
     requests/read_grant_test.cc
-    requests/reads_test.cc
     services/backup_service_test.cc
     services/maintenance_service_test.cc
     services/watch_service_test.cc

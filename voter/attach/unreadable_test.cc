@@ -5,7 +5,7 @@
 
 #include "common/api/errors.h"
 #include "common/mvcc/testing/harness.h"
-#include "common/node/requests/reads.h"
+#include "common/node/reads/reads.h"
 #include "common/node/services/state_sender.h"
 #include "common/node/testing/test_client.h"
 #include "common/node/testing/test_ports.h"

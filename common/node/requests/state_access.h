@@ -15,10 +15,10 @@
 #include "common/io/turns.h"
 #include "common/mvcc/store.h"
 #include "common/node/ports.h"
+#include "common/node/reads/reads.h"
 #include "common/node/requests/etcd_relay.h"
 #include "common/node/requests/forwarder.h"
 #include "common/node/requests/pending_writes.h"
-#include "common/node/requests/reads.h"
 #include "common/node/requests/tuning.h"
 
 namespace coppice::node {

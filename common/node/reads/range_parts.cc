@@ -1,4 +1,4 @@
-#include "common/node/requests/range_parts.h"
+#include "common/node/reads/range_parts.h"
 
 #include <utility>
 

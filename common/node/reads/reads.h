@@ -20,7 +20,7 @@
 #include "common/mvcc/store.h"
 #include "common/mvcc_types/ops.h"
 #include "common/node/ports.h"
-#include "common/node/requests/range_parts.h"
+#include "common/node/reads/range_parts.h"
 #include "common/node/requests/side_work.h"
 #include "common/node/requests/tuning.h"
 #include "common/process/host.h"

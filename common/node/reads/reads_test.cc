@@ -1,4 +1,4 @@
-#include "common/node/requests/reads.h"
+#include "common/node/reads/reads.h"
 
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>

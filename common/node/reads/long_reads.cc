@@ -6,9 +6,9 @@
 #include "common/api/load/meter.h"
 #include "common/base/check.h"
 #include "common/base/mutant.h"
+#include "common/node/reads/pending_read.h"
+#include "common/node/reads/reads.h"
 #include "common/node/requests/long_read.h"
-#include "common/node/requests/pending_read.h"
-#include "common/node/requests/reads.h"
 
 namespace coppice::node {
 namespace {

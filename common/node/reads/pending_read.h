@@ -5,7 +5,7 @@
 #include <utility>
 
 #include "common/base/recycled.h"
-#include "common/node/requests/reads.h"
+#include "common/node/reads/reads.h"
 #include "common/trace/span_ref.h"
 
 namespace coppice::node {

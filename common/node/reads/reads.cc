@@ -1,4 +1,4 @@
-#include "common/node/requests/reads.h"
+#include "common/node/reads/reads.h"
 
 #include <fmt/format.h>
 
@@ -10,7 +10,7 @@
 #include "common/base/mutant.h"
 #include "common/mvcc/leases.h"
 #include "common/node/read_lease/board.h"
-#include "common/node/requests/pending_read.h"
+#include "common/node/reads/pending_read.h"
 #include "common/node/tracing/node_tracing.h"
 #include "common/replica/read_lease/footprint.h"
 #include "common/trace/active_span.h"
