@@ -31,8 +31,10 @@ coppice_library(node
     read_lease/board.cc
     read_lease/held_writes.cc
     read_lease/read_leases.cc
-    reads/long_reads.cc
     reads/range_parts.cc
+    reads/read_executor.cc
+    reads/read_guard.cc
+    reads/read_workers.cc
     reads/reads.cc
     requests/detour.cc
     requests/etcd_relay.cc
@@ -103,7 +105,10 @@ coppice_test(node_test
     read_lease/board_test.cc
     read_lease/held_writes_test.cc
     read_lease/io_loop_test.cc
+    reads/read_guard_test.cc
     reads/reads_test.cc
+    reads/round_pacer_test.cc
+    reads/turn_budget_test.cc
     requests/pending_writes_test.cc
     requests/read_grant_test.cc
     services/backup_service_test.cc

@@ -109,7 +109,7 @@ IoServices::IoServices(io::Loop& loop, int index, const IoSettings& settings, mv
       grant_(settings.tuning.read_grant),
       quota_time_(loop, *settings.host, settings.cpu_quota, index == 0),
       all_per_second_(settings.requests_per_second) {
-  node_.state().reads().SetMeter(meter_);
+  node_.state().reads().workers().SetMeter(meter_);
   node_.passwords().AddMetrics(metrics);
   meter_.SetDelaySource(*this);
   requests_.SetRegistry(&registry_);
@@ -271,8 +271,8 @@ void IoServices::UpdateGrant() {
   // behind them at the proxies.
   const std::size_t most = requests_.TakeMostOutstanding();
   const Micros idle = TakeIdle(length);
-  const Micros worker = reads.TakeWorkerTime();
-  grant_.Observe({length, idle, most - std::min(most, reads.beside()),
+  const Micros worker = reads.workers().TakeBusyTime();
+  grant_.Observe({length, idle, most - std::min(most, reads.workers().jobs()),
                   answered - std::exchange(answered_before_, answered), reads.TakeShortestRound(),
                   worker, quota_time_.Take()},
                  ReserveOf(*facts_));
@@ -283,7 +283,7 @@ void IoServices::UpdateGrant() {
 std::uint32_t IoServices::ReadsMax() {
   constexpr std::size_t kBesideMax = 1000;
   return grant_.reads() +
-         static_cast<std::uint32_t>(std::min(node_.state().reads().beside(), kBesideMax));
+         static_cast<std::uint32_t>(std::min(node_.state().reads().workers().jobs(), kBesideMax));
 }
 
 std::string IoServices::StateBytes() {

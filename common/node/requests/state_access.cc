@@ -414,7 +414,7 @@ void StateAccess::ReplyApplied(PendingWrite& pending, WriteOutcome& outcome) {
   served.work = outcome.work;
   if (ReturnedBytes(result) >= LargeResponse::kBytesMin && options_.host != nullptr) {
     const io::Origin client = pending.request.origin;
-    return reads_.AddJob(
+    return reads_.workers().AddJob(
         std::make_unique<LargeResponse>(std::move(pending), header, std::move(result), served,
                                         options_.memory),
         client);
