@@ -1,4 +1,4 @@
-find_package(Boost 1.74 REQUIRED)
+find_package(nlohmann_json 3.11 REQUIRED)
 
 coppice_library(loadgen_keys
   SOURCES key_space.cc
@@ -8,7 +8,8 @@ coppice_library(loadgen
   SOURCES channel.cc control.cc cpu.cc effects.cc engine.cc existing_keys.cc histogram.cc kube_run.cc kube_survey.cc
           lease_run.cc login.cc options.cc outputs.cc probe.cc read_modes.cc report.cc run.cc threads.cc watchers.cc wire.cc
           workload.cc fleet/agent.cc fleet/fleet.cc fleet/fleet_run.cc fleet/publisher.cc fleet/setup.cc
-  DEPS checkers client_core loadgen_keys process_signals process_values coppice_proto rpc tls io base Boost::headers)
+  DEPS checkers client_core loadgen_keys process_signals process_values coppice_proto rpc tls io base
+       nlohmann_json::nlohmann_json)
 
 coppice_binary(coppice-loadgen
   SOURCES main.cc
@@ -18,8 +19,3 @@ coppice_test(loadgen_test
   SOURCES effects_test.cc histogram_test.cc login_test.cc options_test.cc read_modes_test.cc report_test.cc
           threads_test.cc fleet/outages_test.cc fleet/prefix_view_test.cc fleet/redial_test.cc
   DEPS loadgen)
-
-# g++ 12 with sanitizers sees an uninitialized boost::optional in property_tree that is none.
-if(COPPICE_SANITIZE AND CMAKE_CXX_COMPILER_ID STREQUAL "GNU")
-  set_source_files_properties(report.cc PROPERTIES COMPILE_OPTIONS -Wno-maybe-uninitialized)
-endif()

@@ -3,16 +3,14 @@
 #include <fmt/format.h>
 
 #include <algorithm>
-#include <boost/property_tree/json_parser.hpp>
-#include <boost/property_tree/ptree.hpp>
-#include <sstream>
+#include <nlohmann/json.hpp>
 
 #include "loadgen/generator/effects.h"
 
 namespace coppice::loadgen {
 namespace {
 
-using Tree = boost::property_tree::ptree;
+using Json = nlohmann::json;
 
 constexpr std::pair<const char*, double> kQuantiles[] = {
     {"p50", 0.5}, {"p90", 0.9}, {"p99", 0.99}, {"p99_9", 0.999}};
@@ -35,13 +33,11 @@ bool MissedRate(const Options& options, const RunResult& result) {
                                              kRateShareMin * options.rate * seconds;
 }
 
-std::string Quoted(std::string_view text) {
-  std::string out = "\"";
-  for (const char c : text) {
-    if (c == '"' || c == '\\') out += '\\';
-    out += static_cast<unsigned char>(c) < 0x20 ? ' ' : c;
-  }
-  return out + "\"";
+// Json::dump cannot produce the result's layout and fixed decimals, so it writes only the strings.
+std::string Quoted(std::string text) {
+  const auto is_control = [](unsigned char c) { return c < 0x20; };
+  std::ranges::replace_if(text, is_control, ' ');
+  return Json(text).dump(-1, ' ', false, Json::error_handler_t::replace);
 }
 
 std::string LatencyJson(const Histogram& latency) {
@@ -169,120 +165,124 @@ std::string Joined(const Items& items, Format&& format) {
   return out;
 }
 
-std::string Row(const Tree& tree, double of) {
-  const auto ms = [&tree](const char* name) {
-    return tree.get<double>(std::string("latency_us.") + name, 0) / 1000;
+// These throw Json::exception if the member is missing or has another type.
+double Number(const Json& object, const char* name) {
+  return object.at(name).get<double>();
+}
+
+std::string Text(const Json& object, const char* name) {
+  const Json& member = object.at(name);
+  return member.is_number() ? member.dump() : member.get<std::string>();
+}
+
+std::string Row(const Json& series, double of) {
+  const auto ms = [&series](const char* name) {
+    return Number(series.at("latency_us"), name) / 1000;
   };
   return fmt::format("{:>12.0f} {:>9.2f} {:>9.2f} {:>9.2f} {:>9.2f} {:>9.2f}", of, ms("p50"),
                      ms("p90"), ms("p99"), ms("p99_9"), ms("max"));
 }
 
-std::string WatchTable(const Tree& watch, std::size_t width) {
+std::string WatchTable(const Json& watch, std::size_t width) {
   return fmt::format(
       "{:<{}}{}\n  {} watchers, {} events; {} gaps, {} repeats, {} wrong, {} "
       "canceled, {} behind at the end, {} streams resumed\n",
-      "events", width, Row(watch, watch.get<double>("per_s")), watch.get<std::string>("watchers"),
-      watch.get<std::string>("events"), watch.get<std::string>("gaps"),
-      watch.get<std::string>("repeats"), watch.get<std::string>("wrong"),
-      watch.get<std::string>("canceled"), watch.get<std::string>("behind"),
-      watch.get<std::string>("resumed"));
+      "events", width, Row(watch, Number(watch, "per_s")), Text(watch, "watchers"),
+      Text(watch, "events"), Text(watch, "gaps"), Text(watch, "repeats"), Text(watch, "wrong"),
+      Text(watch, "canceled"), Text(watch, "behind"), Text(watch, "resumed"));
 }
 
-std::string FleetTable(const Tree& tree) {
-  const Tree& fleet = tree.get_child("fleet");
-  const auto count = [&fleet](const char* name) { return fleet.get<std::uint64_t>(name); };
+std::string FleetTable(const Json& result) {
+  const Json& fleet = result.at("fleet");
+  const auto count = [&fleet](const char* name) { return Text(fleet, name); };
   std::string out = fmt::format(
       "  {} leases lost, {} overdue, {} unconfirmed at the end; at most {:.1f} s between renewals\n"
       "  {} outages, {} moves, {} lists after a compaction\n",
       count("lost"), count("overdue"), count("unconfirmed"),
-      fleet.get<double>("longest_unrenewed_us") / 1e6, count("outage_count"),
-      tree.get<std::string>("reconnects"), count("relists"));
-  for (const auto& [unused, outage] : fleet.get_child("outages")) {
+      Number(fleet, "longest_unrenewed_us") / 1e6, count("outage_count"),
+      Text(result, "reconnects"), count("relists"));
+  for (const Json& outage : fleet.at("outages")) {
     out += fmt::format("  outage at {:.1f} s: {} agents, {} back after {:.2f} s\n",
-                       outage.get<double>("began_us") / 1e6, outage.get<std::string>("agents"),
-                       outage.get<bool>("ended") ? "all" : "not all",
-                       outage.get<double>("lasted_us") / 1e6);
+                       Number(outage, "began_us") / 1e6, Text(outage, "agents"),
+                       outage.at("ended").get<bool>() ? "all" : "not all",
+                       Number(outage, "lasted_us") / 1e6);
   }
   return out;
 }
 
-std::string LeaseShare(const Tree& series) {
-  const auto ok = series.get<double>("ok");
-  if (ok == 0 || !series.get<std::string>("name").ends_with("leased")) return "";
-  return fmt::format("  {:.1f}% by lease", 100 * series.get<double>("by_lease") / ok);
+std::string LeaseShare(const Json& series) {
+  const auto ok = Number(series, "ok");
+  if (ok == 0 || !Text(series, "name").ends_with("leased")) return "";
+  return fmt::format("  {:.1f}% by lease", 100 * Number(series, "by_lease") / ok);
 }
 
-std::string SizesText(const Tree& tree) {
+std::string SizesText(const Json& result) {
   std::uint64_t min = UINT64_MAX;
   std::uint64_t max = 0;
-  const auto mean = tree.get<std::uint64_t>("run.value_size");
-  for (const auto& [unused, series] : tree.get_child("series")) {
-    if (series.get<std::uint64_t>("values.count") == 0) continue;
-    min = std::min(min, series.get<std::uint64_t>("values.min"));
-    max = std::max(max, series.get<std::uint64_t>("values.max"));
+  const auto mean = result.at("run").at("value_size").get<std::uint64_t>();
+  for (const Json& series : result.at("series")) {
+    if (series.at("values").at("count").get<std::uint64_t>() == 0) continue;
+    min = std::min(min, series.at("values").at("min").get<std::uint64_t>());
+    max = std::max(max, series.at("values").at("max").get<std::uint64_t>());
   }
   if (min > max) return "";
   if (min == max) return fmt::format(" of {} B", min);
   return fmt::format(" of {} to {} B (mean {})", min, max, mean);
 }
 
-std::string Heading(const Tree& tree) {
-  const auto run = [&tree](const std::string& name) {
-    return tree.get<std::string>("run." + name);
-  };
+std::string Heading(const Json& result) {
+  const auto run = [&result](const char* name) { return Text(result.at("run"), name); };
   const std::string targets = run("targets") + (run("server") == "etcd" ? " (etcd)" : "");
-  const std::string time = fmt::format("{:.1f} s{}", tree.get<double>("seconds"),
-                                       tree.get<bool>("partial") ? ", partial" : "");
+  const std::string time = fmt::format("{:.1f} s{}", Number(result, "seconds"),
+                                       result.at("partial").get<bool>() ? ", partial" : "");
   if (run("scenario") == "fleet") {
     return fmt::format("fleet on {}: {} agents, TTL {} s, {}\n", targets,
-                       tree.get<std::string>("fleet.agents"), tree.get<std::string>("fleet.ttl_s"),
-                       time);
+                       Text(result.at("fleet"), "agents"), Text(result.at("fleet"), "ttl_s"), time);
   }
   std::string data;
   if (run("scenario") == "keepalive") {
     data = run("keys") + " leases, ";
   } else if (run("scenario") != "grant") {
     data = fmt::format("{} {}keys{}, {}, ", run("keys"),
-                       tree.get<bool>("run.existing_keys") ? "existing " : "", SizesText(tree),
-                       run("distribution"));
+                       result.at("run").at("existing_keys").get<bool>() ? "existing " : "",
+                       SizesText(result), run("distribution"));
   }
   return fmt::format("{} {} on {}: {}{} x {} in flight, {}\n", run("scenario"), run("consistency"),
                      targets, data, run("connections"), run("streams"), time);
 }
 
-std::string Table(const Tree& tree) {
+std::string Table(const Json& result) {
   std::size_t width = 14;
-  for (const auto& [unused, series] : tree.get_child("series")) {
-    width = std::max(width, series.get<std::string>("name").size());
+  for (const Json& series : result.at("series")) {
+    width = std::max(width, Text(series, "name").size());
   }
   std::string out =
-      Heading(tree) + fmt::format("{:<{}}{:>12} {:>9} {:>9} {:>9} {:>9} {:>9}\n", "", width,
-                                  "per s", "p50 ms", "p90 ms", "p99 ms", "p99.9 ms", "max ms");
-  for (const auto& [unused, series] : tree.get_child("series")) {
-    out += fmt::format("{:<{}}{}", series.get<std::string>("name"), width,
-                       Row(series, series.get<double>("per_s")));
+      Heading(result) + fmt::format("{:<{}}{:>12} {:>9} {:>9} {:>9} {:>9} {:>9}\n", "", width,
+                                    "per s", "p50 ms", "p90 ms", "p99 ms", "p99.9 ms", "max ms");
+  for (const Json& series : result.at("series")) {
+    out +=
+        fmt::format("{:<{}}{}", Text(series, "name"), width, Row(series, Number(series, "per_s")));
     for (const char* unusual : {"errors", "wrong", "missing", "stricter"}) {
-      const auto count = series.get<std::uint64_t>(unusual);
+      const auto count = series.at(unusual).get<std::uint64_t>();
       if (count > 0) out += fmt::format("  {} {}", count, unusual);
     }
     out += LeaseShare(series) + '\n';
   }
-  if (tree.get<std::uint64_t>("watch.watchers") > 0)
-    out += WatchTable(tree.get_child("watch"), width);
-  if (tree.count("fleet") > 0) out += FleetTable(tree);
-  for (const auto& [unused, error] : tree.get_child("errors")) {
-    out += fmt::format("  {} x {}\n", error.get<std::string>("count"),
-                       error.get<std::string>("message"));
+  if (result.at("watch").at("watchers").get<std::uint64_t>() > 0)
+    out += WatchTable(result.at("watch"), width);
+  if (result.contains("fleet")) out += FleetTable(result);
+  for (const Json& error : result.at("errors")) {
+    out += fmt::format("  {} x {}\n", Text(error, "count"), Text(error, "message"));
   }
-  const bool events = tree.get<std::string>("unit") == "event";
+  const bool events = Text(result, "unit") == "event";
   out += fmt::format("{:<14}{:>12} {:>9}\n", "CPU", events ? "us/event" : "us/request", "cores");
-  for (const auto& [unused, cpu] : tree.get_child("cpu")) {
-    out += fmt::format("{:<14}{:>12.2f} {:>9.2f}{}\n", cpu.get<std::string>("name"),
-                       cpu.get<double>("us_per_request"), cpu.get<double>("cores"),
-                       cpu.get<bool>("incomplete") ? "  (a process ended)" : "");
+  for (const Json& cpu : result.at("cpu")) {
+    out += fmt::format("{:<14}{:>12.2f} {:>9.2f}{}\n", Text(cpu, "name"),
+                       Number(cpu, "us_per_request"), Number(cpu, "cores"),
+                       cpu.at("incomplete").get<bool>() ? "  (a process ended)" : "");
   }
-  for (const auto& [unused, warning] : tree.get_child("warnings")) {
-    out += "warning: " + warning.data() + '\n';
+  for (const Json& warning : result.at("warnings")) {
+    out += "warning: " + warning.get<std::string>() + '\n';
   }
   return out;
 }
@@ -398,11 +398,8 @@ std::string FleetStatusJson(std::string_view state, const RunResult& result) {
 
 StatusOr<std::string> TableOf(const std::string& json) {
   try {
-    std::istringstream in(json);
-    Tree tree;
-    boost::property_tree::read_json(in, tree);
-    return Table(tree);
-  } catch (const boost::property_tree::ptree_error& error) {
+    return Table(Json::parse(json));
+  } catch (const Json::exception& error) {
     return MakeStatus(StatusCode::kInvalidArgument,
                       fmt::format("no result of coppice-loadgen run: {}", error.what()));
   }

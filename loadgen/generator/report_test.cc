@@ -49,6 +49,20 @@ TEST(Report, OneBusyThreadSaturatesTheGenerator) {
   EXPECT_TRUE(WarningsAt(1000, result).starts_with("warning: the generator is saturated"));
 }
 
+TEST(Report, ShowsAnErrorMessageThatIsNotUtf8) {
+  RunResult result = OneSecond(1, 0.1);
+  result.errors["key \"\xff\"\nis bad"] = 3;
+  const StatusOr<std::string> table = TableOf(ToJson(Options(), result));
+  ASSERT_TRUE(table.ok()) << table.status();
+  EXPECT_NE(table->find("3 x key \"\uFFFD\" is bad\n"), std::string::npos) << *table;
+}
+
+TEST(Report, RefusesOtherJson) {
+  for (const char* json : {"", "{", "[]", "{}", R"({"series": [1]})", "\"\xff\""}) {
+    EXPECT_EQ(TableOf(json).status().code(), StatusCode::kInvalidArgument) << json;
+  }
+}
+
 std::string HeadingOf(const std::vector<std::string>& words, const RunResult& result) {
   const std::string table = TableOf(ToJson(ParseRun(words).value(), result)).value();
   return table.substr(0, table.find('\n'));
