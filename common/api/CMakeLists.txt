@@ -9,6 +9,7 @@ coppice_library(api_namespace
           namespace/stripped_events.cc
   DEPS api_wire mvcc_types absl::flat_hash_map base)
 
+find_package(nlohmann_json 3.11 REQUIRED)
 coppice_library(api
   SOURCES
     advertised_urls.cc
@@ -50,7 +51,8 @@ coppice_library(api
     wire/parse_txn.cc
     wire/prefixes.cc
     wire/validate.cc
-  DEPS api_wire api_namespace auth auth_tokens absl::flat_hash_map base load mvcc_types io rpc trace coppice_proto fmt::fmt)
+  DEPS api_wire api_namespace auth auth_tokens absl::flat_hash_map base load mvcc_types io rpc trace coppice_proto fmt::fmt
+       nlohmann_json::nlohmann_json)
 # In a larger source, g++ 12 gives a false -Warray-bounds in Abseil's B-tree.
 set_target_properties(api PROPERTIES UNITY_BUILD_BATCH_SIZE 20)
 
@@ -91,7 +93,6 @@ if(NOT COPPICE_SANITIZE)
     DEPS api rpc_test_service coppice_proto_grpc)
 endif()
 
-find_package(nlohmann_json 3.11 REQUIRED)
 find_package(Protobuf REQUIRED)
 
 # The JSON gateway and reflection: the only parts of the servers that know messages by name.

@@ -3,6 +3,7 @@
 #include <fmt/format.h>
 
 #include <algorithm>
+#include <nlohmann/json.hpp>
 #include <span>
 #include <utility>
 
@@ -41,11 +42,16 @@ bool Has(std::string_view query, std::string_view key, std::string_view value) {
   return found;
 }
 
-rpc::HttpResponse Version() {
-  return {.status = 200,
+rpc::HttpResponse JsonResponse(int status, const nlohmann::ordered_json& body) {
+  return {.status = status,
           .content_type = "application/json",
-          .body = fmt::format(R"({{"etcdserver":"{}","etcdcluster":"{}","coppice":"{}"}})",
-                              kEtcdVersion, kEtcdVersion, BuildVersion())};
+          .body = body.dump(-1, ' ', false, nlohmann::json::error_handler_t::replace)};
+}
+
+rpc::HttpResponse Version() {
+  return JsonResponse(
+      200,
+      {{"etcdserver", kEtcdVersion}, {"etcdcluster", kEtcdVersion}, {"coppice", BuildVersion()}});
 }
 
 std::string WhyUnhealthy(const HealthStatus& health, std::string_view query) {
@@ -65,9 +71,8 @@ std::string WhyUnhealthy(const HealthStatus& health, std::string_view query) {
 
 rpc::HttpResponse Healthy(const HealthStatus& health, std::string_view query) {
   const std::string reason = WhyUnhealthy(health, query);
-  return {.status = reason.empty() ? 200 : 503,
-          .content_type = "application/json",
-          .body = fmt::format(R"({{"health":"{}","reason":"{}"}})", reason.empty(), reason)};
+  return JsonResponse(reason.empty() ? 200 : 503,
+                      {{"health", reason.empty() ? "true" : "false"}, {"reason", reason}});
 }
 
 struct Check {

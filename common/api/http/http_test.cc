@@ -84,6 +84,11 @@ TEST(Http, AHangFailsEveryEndpoint) {
   }
 }
 
+TEST(Http, HealthIsJsonWhateverTheReason) {
+  const auto handler = MakeHttpHandler({.health = [] { return HealthStatus{.hang = "\"\xff"}; }});
+  EXPECT_EQ(handler("/health", "").body, "{\"health\":\"false\",\"reason\":\"\\\"\uFFFD\"}");
+}
+
 TEST(Http, OnlyCorruptionIsAnAlarmToReadyz) {
   HealthStatus health{.alarms = BitOf(AlarmType::kNoSpace)};
   const auto handler = MakeHttpHandler({.health = [&health] { return health; }});
