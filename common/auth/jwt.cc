@@ -1,7 +1,5 @@
 #include "common/auth/jwt.h"
 
-#include <fmt/format.h>
-
 #include <cmath>
 #include <nlohmann/json.hpp>
 #include <utility>
@@ -83,7 +81,7 @@ class KeyedJwt final : public Jwt {
  public:
   KeyedJwt(const Options& options, std::unique_ptr<const JwtKey> key)
       : method_(options.method),
-        header_(EncodeBase64Url(fmt::format(R"({{"alg":"{}","typ":"JWT"}})", method_))),
+        header_(EncodeBase64Url(Json{{"alg", method_}, {"typ", "JWT"}}.dump())),
         ttl_seconds_(options.ttl / kSecond + (options.ttl % kSecond > 0 ? 1 : 0)),
         key_(std::move(key)) {}
 
