@@ -7,6 +7,8 @@ coppice_library(proxy_core
 
 include(watch.cmake)
 
+find_package(nlohmann_json 3.11 REQUIRED)
+
 # The loops of a proxy, and what is around them.
 coppice_library(proxy
   SOURCES pool/cluster_guard.cc pool/dialer.cc pool/discovery.cc pool/extra_links.cc flags.cc requests/member_calls.cc
@@ -14,7 +16,8 @@ coppice_library(proxy
           requests/hedger.cc pool/registrar.cc status_page.cc requests/term_floor.cc
           pool/watch_placement.cc requests/revision_gate.cc requests/trip_delays.cc requests/wants.cc watches.cc
           grpc_proxy/equivalent_commands.cc grpc_proxy/flags.cc grpc_proxy/given_flags.cc grpc_proxy/resolver_entry.cc
-  DEPS ui proxy_core proxy_watch api_frontend api_watch_edge links process rpc api replica io base)
+  DEPS ui proxy_core proxy_watch api_frontend api_watch_edge links process rpc api replica io base
+       nlohmann_json::nlohmann_json)
 
 coppice_binary(coppice-proxy
   SOURCES main.cc

@@ -129,8 +129,7 @@ std::string_view FormatDropNotice(std::uint64_t count, LogLineBuffer& line) {
   return FormatInto(line, LogLevel::kWarn, text.data());
 }
 
-}  // namespace
-
+// Escapes quotes, backslashes and control characters as RFC 8259 section 7 requires.
 std::string JsonEscaped(std::string_view text) {
   std::string out;
   out.reserve(text.size());
@@ -146,6 +145,8 @@ std::string JsonEscaped(std::string_view text) {
   }
   return out;
 }
+
+}  // namespace
 
 bool ParseLogLevel(std::string_view text, LogLevel& out) {
   const std::string lower = absl::AsciiStrToLower(std::string(text));

@@ -21,9 +21,6 @@ bool ParseLogFormat(std::string_view text, LogFormat& out);  // json, text
 std::string FormatLogLine(LogFormat format, LogLevel level, std::int64_t unix_micros,
                           std::string_view message);
 
-// Escapes quotes, backslashes and control characters as RFC 8259 section 7 requires.
-std::string JsonEscaped(std::string_view text);
-
 // Logs a line and flushes the outputs without allocating, for a process that may be deadlocked.
 // Truncates a long message, and replaces what JSON would escape with '?'.
 void LogWithoutAllocating(LogLevel level, std::string_view message);

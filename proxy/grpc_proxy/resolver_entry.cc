@@ -1,14 +1,12 @@
 #include "proxy/grpc_proxy/resolver_entry.h"
 
-#include <fmt/format.h>
-
 #include <algorithm>
+#include <nlohmann/json.hpp>
 #include <utility>
 
 #include "common/base/coding.h"
 #include "common/base/log.h"
 #include "common/base/printable.h"
-#include "common/process/logging.h"
 
 namespace coppice::proxy {
 namespace {
@@ -17,10 +15,11 @@ constexpr Micros kResolverCallTimeout = 5 * kSecond;
 
 // grpc-proxy builds its member list from Metadata, and expects a string that holds JSON.
 std::string EndpointJson(const ResolverEntry::Options& options) {
-  using process::JsonEscaped;
-  const std::string metadata = fmt::format(R"({{"name":"{}"}})", JsonEscaped(options.name));
-  return fmt::format(R"({{"Op":0,"Addr":"{}","Metadata":"{}"}})", JsonEscaped(options.address),
-                     JsonEscaped(metadata));
+  const auto dump = [](const nlohmann::ordered_json& json) {
+    return json.dump(-1, ' ', false, nlohmann::json::error_handler_t::replace);
+  };
+  const std::string metadata = dump({{"name", options.name}});
+  return dump({{"Op", 0}, {"Addr", options.address}, {"Metadata", metadata}});
 }
 
 }  // namespace
