@@ -45,8 +45,14 @@ TEST_P(Corpus, KeptInputsKeepTheRules) {
   }
 }
 
-TEST_P(Corpus, AnEmptyInputIsHarmless) {
+TEST_P(Corpus, AnEmptyInputLeavesNoFileOpen) {
+  const auto open_files = [] {
+    return std::distance(std::filesystem::directory_iterator("/proc/self/fd"), {});
+  };
+  GetParam().run("");  // The first run may create loops, which stay.
+  const auto before = open_files();
   GetParam().run("");
+  EXPECT_EQ(open_files(), before);
 }
 
 INSTANTIATE_TEST_SUITE_P(Fuzz, Corpus,

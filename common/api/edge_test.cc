@@ -408,8 +408,13 @@ TEST_F(EdgeTest, AClientMayLeaveInTheMiddleOfParts) {
 TEST_F(EdgeTest, RepliersMayOutliveTheEdge) {
   FakeCall call;
   Range().OnMessage(call, RangeBytes());
+  EXPECT_TRUE(node_.repliers_.at(0)->IsAwaited());
   Range().OnDone(call);
   edge_.reset();
+  EXPECT_FALSE(node_.repliers_[0]->IsAwaited());
+  EXPECT_EQ(Last().bytes, RangeBytes());
+  Answer(0);
+  EXPECT_TRUE(call.messages_.empty() && !call.finished_);
   node_.repliers_.clear();
 }
 
