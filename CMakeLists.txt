@@ -11,10 +11,10 @@ include(CoppiceTargets)
 
 if(COPPICE_BUILD_PROGRAMS)
   set(parts
-    common/base common/raft common/io common/tls common/wal common/mvcc_types common/auth common/mvcc
+    common/base common/io common/tls common/mvcc_types common/auth common/mvcc
     common/backup common/replica common/state
     common/rpc common/trace common/load proto common/api common/process common/links common/ui common/node common/archive
-    common/migration client voter learner proxy test loadgen/generator loadgen/dilation loadgen/floor fuzz bench)
+    common/migration client voter/raft voter/wal voter learner proxy test loadgen/generator loadgen/dilation loadgen/floor fuzz bench)
 else()
   set(parts common/base proto client)
 endif()

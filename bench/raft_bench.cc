@@ -9,7 +9,7 @@
 #include <vector>
 
 #include "common/base/check.h"
-#include "common/raft/core.h"
+#include "voter/raft/core.h"
 
 namespace coppice::raft {
 namespace {

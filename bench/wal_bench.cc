@@ -9,7 +9,7 @@
 
 #include "common/base/check.h"
 #include "common/io/disk/posix_disk.h"
-#include "common/wal/wal.h"
+#include "voter/wal/wal.h"
 
 namespace coppice::wal {
 namespace {

@@ -30,7 +30,7 @@ struct CoreOptions {
 };
 
 // The client library without its connections: chooses endpoints, repeats what may be repeated,
-// keeps the session's revision and resumes watches (design: the shape of common/raft's core).
+// keeps the session's revision and resumes watches (design: the shape of voter/raft's core).
 //
 //   Begin -> Send -> Answered                        -> Finish(kOk)
 //                 -> Failed, may be repeated         -> Send to the next endpoint; when all have

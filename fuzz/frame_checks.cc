@@ -4,10 +4,10 @@
 
 #include "common/base/check.h"
 #include "common/io/transport/envelope.h"
-#include "common/raft/messages.h"
 #include "common/replica/replica_wire.h"
 #include "common/replica/watch/watch_wire.h"
 #include "fuzz/stable.h"
+#include "voter/raft/messages.h"
 
 namespace coppice::fuzz {
 namespace {

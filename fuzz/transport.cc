@@ -21,7 +21,6 @@
 #include "common/io/transport/envelope.h"
 #include "common/io/transport/frame.h"
 #include "common/io/transport/hello.h"
-#include "common/raft/messages.h"
 #include "common/replica/read_lease/messages.h"
 #include "common/replica/replica_wire.h"
 #include "common/replica/watch/watch_wire.h"
@@ -30,6 +29,7 @@
 #include "fuzz/peer_handler.h"
 #include "fuzz/target.h"
 #include "fuzz/turn.h"
+#include "voter/raft/messages.h"
 
 namespace coppice::fuzz {
 namespace {

@@ -4,7 +4,7 @@
 // synced; and while no record was forged, only entries that were appended come back. The oldest
 // segments may be missing: the log cannot tell damage from what it dropped (the voter can).
 
-#include "common/wal/wal.h"
+#include "voter/wal/wal.h"
 
 #include <algorithm>
 #include <initializer_list>
@@ -18,9 +18,9 @@
 #include "common/base/check.h"
 #include "common/base/crc32c.h"
 #include "common/io/testing/memory_disk.h"
-#include "common/wal/format.h"
 #include "fuzz/input.h"
 #include "fuzz/target.h"
+#include "voter/wal/format.h"
 
 namespace coppice::fuzz {
 namespace {

@@ -5,7 +5,7 @@
 
 #include "common/base/metrics.h"
 #include "common/base/time.h"
-#include "common/wal/wal.h"
+#include "voter/wal/wal.h"
 
 namespace coppice::voter {
 

@@ -8,7 +8,7 @@
 #include "common/base/ids.h"
 #include "common/base/metrics.h"
 #include "common/base/time.h"
-#include "common/raft/messages.h"
+#include "voter/raft/messages.h"
 
 namespace coppice::voter {
 

@@ -10,7 +10,7 @@
 #include "common/base/metrics.h"
 #include "common/mvcc/store.h"
 #include "common/node/ports.h"
-#include "common/raft/core.h"
+#include "voter/raft/core.h"
 
 namespace coppice::voter {
 

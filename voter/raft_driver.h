@@ -14,8 +14,8 @@
 #include "common/node/core/log.h"
 #include "common/node/core/wait_times.h"
 #include "common/process/host.h"
-#include "common/raft/core.h"
-#include "common/wal/wal.h"
+#include "voter/raft/core.h"
+#include "voter/wal/wal.h"
 
 namespace coppice::voter {
 

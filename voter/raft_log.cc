@@ -9,9 +9,9 @@
 #include "common/mvcc/quota.h"
 #include "common/mvcc/stamps/stamp_reader.h"
 #include "common/mvcc_types/ops.h"
-#include "common/raft/quorum.h"
 #include "common/replica/registry/registry.h"
 #include "common/state/machine.h"
+#include "voter/raft/quorum.h"
 
 namespace coppice::voter {
 

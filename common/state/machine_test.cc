@@ -9,8 +9,8 @@
 #include "common/mvcc/memory_engine.h"
 #include "common/mvcc/meta.h"
 #include "common/mvcc_types/stamp_entry.h"
-#include "common/raft/types.h"
 #include "common/replica/testing/leased_prefixes.h"
+#include "voter/raft/types.h"
 
 namespace coppice::state {
 namespace {

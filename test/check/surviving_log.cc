@@ -9,8 +9,8 @@
 #include <filesystem>
 
 #include "common/io/disk/posix_disk.h"
-#include "common/wal/format.h"
-#include "common/wal/wal.h"
+#include "voter/wal/format.h"
+#include "voter/wal/wal.h"
 
 namespace coppice::loadgen {
 namespace {

@@ -13,9 +13,9 @@
 #include "common/io/disk/posix_disk.h"
 #include "common/io/testing/memory_disk.h"
 #include "common/mvcc_types/ops.h"
-#include "common/wal/wal.h"
 #include "test/check/check_log.h"
 #include "test/check/check_script.h"
+#include "voter/wal/wal.h"
 
 namespace coppice::loadgen {
 namespace {

@@ -58,7 +58,7 @@ PROXY_LAYERS = ["proxy/requests", "proxy/pool", "proxy/routing"]
 
 # Pure parts: same inputs, same outputs. A folder, or a stem with its `stem_*` files; tests are left out.
 PURE = [
-    "common/raft/", "common/replica/", "common/auth/", "common/links/census", "common/links/cluster_choice",
+    "voter/raft/", "common/replica/", "common/auth/", "common/links/census", "common/links/cluster_choice",
     "common/compat/", "common/migration/",
     *(f"common/api/watch/watch_{stem}" for stem in ("guard", "session", "writer")),
     *(f"client/{stem}" for stem in ("core", "credentials", "types", "endpoints", "keep_alive", "key_ledger", "retry",
@@ -107,6 +107,8 @@ def part_of(path):
     pieces = path.split("/")
     if path.startswith("client/ctl/"):
         return "ctl"
+    if path.startswith(("voter/raft/", "voter/wal/")):
+        return pieces[1]
     if pieces[0] != "common":
         return pieces[0] if pieces[0] in ARROWS or pieces[0] in ANY else None
     if len(pieces) < 3:

@@ -13,10 +13,10 @@ import tidy_source
 CLEAN = {
     **{pattern + ("a.h" if pattern.endswith("/") else ".h"): "" for pattern in tidy.PURE},
     "common/base/ids.h": "#pragma once\n#include <cstdint>\n",
-    "common/raft/core.h": '#pragma once\n#include "common/base/ids.h"\n',
-    "common/raft/core.cc": '#include "common/raft/core.h"\nint Step() {\n  return 1;\n}\n',
-    "common/raft/core_test.cc": "#include <thread>\nTEST(Core, Steps) {\n  Step();\n}\n",
-    "common/raft/CMakeLists.txt":
+    "voter/raft/core.h": '#pragma once\n#include "common/base/ids.h"\n',
+    "voter/raft/core.cc": '#include "voter/raft/core.h"\nint Step() {\n  return 1;\n}\n',
+    "voter/raft/core_test.cc": "#include <thread>\nTEST(Core, Steps) {\n  Step();\n}\n",
+    "voter/raft/CMakeLists.txt":
         "coppice_library(raft SOURCES core.cc DEPS base)\n"
         "coppice_test(raft_test SOURCES core_test.cc DEPS raft)\n",
     "common/base/CMakeLists.txt": "coppice_library(base SOURCES a.cc DEPS fmt::fmt)\n",
@@ -30,7 +30,7 @@ CLEAN = {
     "common/io/loop.h": "#pragma once\n#include <mutex>\n",
     "client/client.cc": "#include <grpcpp/grpcpp.h>\n",
     "proxy/routing/router.h": '#pragma once\n#include "common/mvcc_types/ops.h"\n',
-    "voter/main.cc": '#include "common/io/loop.h"\n#include "common/raft/core.h"\n',
+    "voter/main.cc": '#include "common/io/loop.h"\n#include "voter/raft/core.h"\n',
     "deploy/run.sh": "#!/bin/sh\necho build/bin/x\n",
 }
 
@@ -58,8 +58,8 @@ class TidyTest(unittest.TestCase):
         self.assertEqual(tidy.run(self.root), [])
 
     def test_raft_including_io(self):
-        self.plant("common/raft/types.cc", '#include "common/mvcc/store.h"\n')
-        self.assert_finds("arrows", "common/raft/types.cc", "raft must not include mvcc")
+        self.plant("voter/raft/types.cc", '#include "common/mvcc/store.h"\n')
+        self.assert_finds("arrows", "voter/raft/types.cc", "raft must not include mvcc")
 
     def test_api_seeing_the_store(self):
         self.plant("common/api/kv.cc", '#include "common/mvcc_types/ops.h"\n')
@@ -119,7 +119,7 @@ class TidyTest(unittest.TestCase):
         self.assertTrue(any("through common/base/ids.h" in f[2] for f in found))
 
     def test_each_pure_part_is_watched(self):
-        for path in ("common/raft/a.cc", "common/replica/gate.cc", "common/replica/tail.h",
+        for path in ("voter/raft/a.cc", "common/replica/gate.cc", "common/replica/tail.h",
                      "common/replica/hub.cc", "common/replica/registry.h", "proxy/watch/watch_mux.cc",
                      "common/api/watch/watch_session.cc"):
             with self.subTest(path):
@@ -205,21 +205,21 @@ class TidyTest(unittest.TestCase):
         self.assert_finds("libraries", "common/rpc/peer.h")
 
     def test_a_header_that_only_tests_include_is_a_tests(self):
-        self.plant("common/raft/world.h", "#include <thread>\n")
-        self.assert_finds("pure", "common/raft/world.h")
-        self.plant("common/raft/core_test.cc", '#include "common/raft/world.h"\n')
+        self.plant("voter/raft/world.h", "#include <thread>\n")
+        self.assert_finds("pure", "voter/raft/world.h")
+        self.plant("voter/raft/core_test.cc", '#include "voter/raft/world.h"\n')
         self.assertEqual(tidy.run(self.root), [])
 
     def test_an_unregistered_test(self):
-        self.plant("common/raft/new_core_test.cc", "TEST(A, B) {}\n")
-        self.assert_finds("registered", "common/raft/new_core_test.cc")
+        self.plant("voter/raft/new_core_test.cc", "TEST(A, B) {}\n")
+        self.assert_finds("registered", "voter/raft/new_core_test.cc")
 
     def test_each_way_to_sleep(self):
         for call in ("std::this_thread::sleep_for(a)", "usleep(3)", "sleep(1)"):
             with self.subTest(call):
-                self.plant("common/raft/core_test.cc", "TEST(A, B) {\n  %s;\n}\n" % call)
-                self.assert_finds("sleeps", "common/raft/core_test.cc")
-        self.plant("common/raft/core_test.cc", 'TEST(A, B) {}  // no sleep(1) here\n')
+                self.plant("voter/raft/core_test.cc", "TEST(A, B) {\n  %s;\n}\n" % call)
+                self.assert_finds("sleeps", "voter/raft/core_test.cc")
+        self.plant("voter/raft/core_test.cc", 'TEST(A, B) {}  // no sleep(1) here\n')
         self.assertEqual(tidy.run(self.root), [])
 
     def test_a_long_file(self):

@@ -4,7 +4,7 @@
 
 #include <variant>
 
-#include "common/raft/messages.h"
+#include "voter/raft/messages.h"
 
 namespace coppice::sim {
 

@@ -6,8 +6,8 @@
 #include <vector>
 
 #include "common/base/ids.h"
-#include "common/raft/types.h"
 #include "test/sim/ports.h"
+#include "voter/raft/types.h"
 #include "voter/voter.h"
 
 namespace coppice::sim {

@@ -5,8 +5,8 @@
 #include <variant>
 
 #include "common/base/coding.h"
-#include "common/raft/messages.h"
-#include "common/raft/quorum.h"
+#include "voter/raft/messages.h"
+#include "voter/raft/quorum.h"
 
 namespace coppice::sim {
 namespace {

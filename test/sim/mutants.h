@@ -10,7 +10,7 @@
 namespace coppice::sim {
 
 // Where a mutant is hunted: in whole clusters, or among raft cores alone
-// (common/raft/testing/sim_nemesis.h), which have what no cluster has yet: changes of
+// (voter/raft/testing/sim_nemesis.h), which have what no cluster has yet: changes of
 // configuration.
 enum class Arena : std::uint8_t { kCluster, kCores };
 

@@ -11,10 +11,10 @@
 
 #include "common/base/mutant.h"
 #include "common/process/flags/command_line.h"
-#include "common/raft/testing/sim_nemesis.h"
 #include "test/sim/hunt.h"
 #include "test/sim/jobs.h"
 #include "test/sim/mutants.h"
+#include "voter/raft/testing/sim_nemesis.h"
 
 namespace coppice::sim {
 namespace {

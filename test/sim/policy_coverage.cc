@@ -3,7 +3,7 @@
 #include <variant>
 
 #include "common/node/lag.h"
-#include "common/raft/messages.h"
+#include "voter/raft/messages.h"
 
 namespace coppice::sim {
 

@@ -5,8 +5,8 @@
 
 #include "common/base/entry.h"
 #include "common/base/ids.h"
-#include "common/raft/types.h"
-#include "common/wal/wal.h"
+#include "voter/raft/types.h"
+#include "voter/wal/wal.h"
 
 namespace coppice::voter {
 

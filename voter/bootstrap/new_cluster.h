@@ -7,12 +7,12 @@
 #include "common/base/status.h"
 #include "common/io/disk/disk.h"
 #include "common/mvcc/store.h"
-#include "common/raft/types.h"
 #include "common/replica/membership.h"
-#include "common/wal/wal.h"
 #include "voter/membership/cluster.h"
 #include "voter/membership/forced_file.h"
 #include "voter/options.h"
+#include "voter/raft/types.h"
+#include "voter/wal/wal.h"
 
 namespace coppice::voter {
 

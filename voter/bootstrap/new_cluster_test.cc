@@ -5,11 +5,11 @@
 #include "common/io/testing/memory_disk.h"
 #include "common/mvcc/memory_engine.h"
 #include "common/mvcc/stamps/stamp_row.h"
-#include "common/raft/core.h"
 #include "voter/bootstrap/boot.h"
 #include "voter/membership/directories.h"
 #include "voter/membership/member_rules.h"
 #include "voter/membership/outdated.h"
+#include "voter/raft/core.h"
 
 namespace coppice::voter {
 namespace {

@@ -9,9 +9,9 @@
 #include "common/base/log.h"
 #include "common/process/data_dir/data_dir.h"
 #include "common/process/data_dir/wal_link.h"
-#include "common/wal/recovery.h"
 #include "voter/membership/cluster.h"
 #include "voter/membership/directories.h"
+#include "voter/wal/recovery.h"
 
 namespace coppice::voter {
 namespace {

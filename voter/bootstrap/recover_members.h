@@ -4,9 +4,9 @@
 #include <optional>
 #include <vector>
 
-#include "common/raft/types.h"
 #include "common/replica/membership.h"
 #include "common/replica/registry/registry.h"
+#include "voter/raft/types.h"
 
 namespace coppice::voter {
 

@@ -3,7 +3,7 @@
 #include "common/base/ids.h"
 #include "common/base/status.h"
 #include "common/mvcc/store.h"
-#include "common/wal/wal.h"
+#include "voter/wal/wal.h"
 
 // The steps with which a forced cluster raises its revision. No log command does that, so they
 // rewrite the store, and drop the log that would lead other nodes to the old revision.

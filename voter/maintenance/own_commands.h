@@ -3,12 +3,12 @@
 #include <memory>
 #include <vector>
 
-#include "common/raft/core.h"
 #include "voter/maintenance/auto_compactor.h"
 #include "voter/maintenance/corruption_check.h"
 #include "voter/maintenance/space_policy.h"
 #include "voter/maintenance/space_watch.h"
 #include "voter/peer_request.h"
+#include "voter/raft/core.h"
 
 namespace coppice::voter {
 

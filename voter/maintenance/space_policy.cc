@@ -2,7 +2,7 @@
 
 #include <algorithm>
 
-#include "common/raft/quorum.h"
+#include "voter/raft/quorum.h"
 
 namespace coppice::voter {
 namespace {

@@ -8,8 +8,8 @@
 #include "common/base/ids.h"
 #include "common/base/time.h"
 #include "common/mvcc_types/ops.h"
-#include "common/raft/health.h"
-#include "common/raft/types.h"
+#include "voter/raft/health.h"
+#include "voter/raft/types.h"
 
 namespace coppice::voter {
 

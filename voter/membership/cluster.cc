@@ -12,10 +12,10 @@
 #include "common/process/data_dir/initial_cluster.h"
 #include "common/process/data_dir/joined_file.h"
 #include "common/process/data_dir/restored.h"
-#include "common/wal/recovery.h"
 #include "voter/membership/directories.h"
 #include "voter/membership/forced_file.h"
 #include "voter/membership/outdated.h"
+#include "voter/wal/recovery.h"
 
 namespace coppice::voter {
 

@@ -8,9 +8,9 @@
 #include "common/base/status.h"
 #include "common/io/disk/disk.h"
 #include "common/links/link.h"
-#include "common/raft/types.h"
 #include "common/replica/membership.h"
 #include "voter/options.h"
+#include "voter/raft/types.h"
 
 namespace coppice::voter {
 

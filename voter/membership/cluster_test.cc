@@ -5,9 +5,9 @@
 #include "common/io/testing/memory_disk.h"
 #include "common/process/data_dir/joined_file.h"
 #include "common/process/data_dir/restored.h"
-#include "common/wal/wal.h"
 #include "voter/bootstrap/initial_flags.h"
 #include "voter/membership/directories.h"
+#include "voter/wal/wal.h"
 
 namespace coppice::voter {
 namespace {

@@ -10,8 +10,8 @@
 #include "common/base/metrics.h"
 #include "common/base/time.h"
 #include "common/node/ports.h"
-#include "common/raft/core.h"
 #include "voter/membership/member_rules.h"
+#include "voter/raft/core.h"
 
 namespace coppice::voter {
 

@@ -4,9 +4,9 @@
 
 #include "common/base/ids.h"
 #include "common/base/status.h"
-#include "common/raft/types.h"
 #include "common/replica/membership.h"
 #include "voter/membership/silence.h"
+#include "voter/raft/types.h"
 
 namespace coppice::voter {
 

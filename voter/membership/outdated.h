@@ -7,7 +7,7 @@
 #include "common/base/status.h"
 #include "common/io/disk/disk.h"
 #include "common/io/transport/transport.h"
-#include "common/raft/core.h"
+#include "voter/raft/core.h"
 
 // Detects a voter that runs on an older copy of its data directory, and keeps that directory out of
 // the cluster (docs/internals/adr/0013-lost-disks.md). Thread: any one.

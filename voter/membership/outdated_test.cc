@@ -2,7 +2,7 @@
 
 #include <gtest/gtest.h>
 
-#include "common/raft/testing/core_fixture.h"
+#include "voter/raft/testing/core_fixture.h"
 
 namespace coppice::voter {
 namespace {

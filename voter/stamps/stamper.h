@@ -5,7 +5,7 @@
 #include <span>
 
 #include "common/base/entry.h"
-#include "common/raft/core.h"
+#include "voter/raft/core.h"
 #include "voter/stamps/voter_clocks.h"
 
 namespace coppice::voter {

@@ -9,7 +9,7 @@
 
 #include "common/base/ids.h"
 #include "common/base/time.h"
-#include "common/raft/types.h"
+#include "voter/raft/types.h"
 
 namespace coppice::voter {
 

@@ -5,9 +5,9 @@
 #include <utility>
 
 #include "common/state/offline_machine.h"
-#include "common/wal/recovery.h"
-#include "common/wal/sync_mark.h"
-#include "common/wal/wal.h"
+#include "voter/wal/recovery.h"
+#include "voter/wal/sync_mark.h"
+#include "voter/wal/wal.h"
 
 namespace coppice::ctl {
 namespace {

@@ -23,7 +23,7 @@
 #include "common/process/data_dir/rules_floor.h"
 #include "common/process/data_dir/served_mark.h"
 #include "common/process/data_dir/store_place.h"
-#include "common/wal/format.h"
+#include "voter/wal/format.h"
 
 namespace coppice::ctl {
 namespace {
