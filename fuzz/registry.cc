@@ -13,7 +13,7 @@
 #include "common/mvcc/stamps/stamp_row.h"
 #include "common/mvcc/store.h"
 #include "common/replica/read_lease/prefixes.h"
-#include "common/replica/registry/registry_keeper.h"
+#include "common/replica/registry/registry_renewer.h"
 #include "common/replica/replica_wire.h"
 #include "common/replica/testing/leased_prefixes.h"
 #include "common/replica/testing/lineages.h"

@@ -2,8 +2,8 @@
 
 #include <gtest/gtest.h>
 
-#include "common/auth/session_keeper.h"
 #include "common/auth/testing/test_rules.h"
+#include "voter/leader/session_keeper.h"
 
 namespace coppice::auth {
 namespace {

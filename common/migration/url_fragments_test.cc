@@ -7,7 +7,7 @@
 
 #include "common/base/control_entry.h"
 #include "common/mvcc/store.h"
-#include "common/replica/registry/registry_keeper.h"
+#include "common/replica/registry/registry_renewer.h"
 #include "common/replica/version/cluster_version.h"
 
 namespace coppice::migration {

@@ -29,7 +29,7 @@ coppice_library(node
     core/wait_tracker.cc
     core/writer_upkeep.cc
     read_lease/board.cc
-    read_lease/held_writes.cc
+    ../../voter/leader/held_writes.cc
     read_lease/read_leases.cc
     requests/detour.cc
     requests/etcd_relay.cc
@@ -101,7 +101,7 @@ coppice_test(node_test
     core/view_audience_test.cc
     core/wait_tracker_test.cc
     read_lease/board_test.cc
-    read_lease/held_writes_test.cc
+    ../../voter/leader/held_writes_test.cc
     read_lease/io_loop_test.cc
     requests/pending_writes_test.cc
     requests/read_grant_test.cc

@@ -11,11 +11,11 @@
 #include "common/mvcc/store.h"
 #include "common/node/condition.h"
 #include "common/node/etcd_question.h"
-#include "common/replica/lessor.h"
 #include "common/replica/membership.h"
 #include "common/replica/registry/registration.h"
 #include "common/replica/registry/registry.h"
 #include "common/replica/version/cluster_version.h"
+#include "voter/leader/lessor.h"
 
 // What a process's io loops and its core loop say to each other. Everything crosses by value in one
 // post per turn and direction; in the one-loop form it is a plain call.

@@ -10,13 +10,13 @@ coppice_library(replica
     registry/registry.cc
     registry/registry_feed.cc
     registry/registry_follower.cc
-    registry/registry_keeper.cc
+    registry/registry_renewer.cc
     tail/tail_sink.cc
     tail/tail_source.cc
     tail/upstream_list.cc
     tail/zone_plan.cc
     version/cluster_version.cc
-    version/version_keeper.cc
+    ../../voter/leader/version_keeper.cc
     ../migration/url_fragments.cc
   DEPS base)
 target_link_libraries(replica PRIVATE coppice_control)
@@ -40,7 +40,7 @@ coppice_test(replica_test
     tail/overflow_test.cc
     tail/zone_plan_test.cc
     tail/zone_relay_test.cc
-    version/version_keeper_test.cc
+    ../../voter/leader/version_keeper_test.cc
   DEPS replica
   APART)
 
@@ -57,7 +57,7 @@ coppice_library(read_lease_wire
 coppice_library(read_lease
   SOURCES
     read_lease/agent.cc
-    read_lease/authority.cc
+    ../../voter/leader/authority.cc
     read_lease/footprint.cc
     read_lease/grantor.cc
     read_lease/holder.cc
@@ -65,8 +65,8 @@ coppice_library(read_lease
 
 coppice_test(read_lease_test
   SOURCES
-    read_lease/agent_test.cc
-    read_lease/authority_test.cc
+    ../../voter/leader/agent_test.cc
+    ../../voter/leader/authority_test.cc
     read_lease/footprint_test.cc
     read_lease/grantor_test.cc
     read_lease/holder_test.cc
@@ -76,11 +76,11 @@ coppice_test(read_lease_test
   DEPS read_lease mvcc_testing)
 
 coppice_library(lessor
-  SOURCES lease_ages.cc lessor.cc
+  SOURCES ../../voter/leader/lease_ages.cc ../../voter/leader/lessor.cc
   DEPS mvcc base)
 
 coppice_test(lessor_test
-  SOURCES lessor_test.cc lessor_delay_test.cc lessor_handover_test.cc
+  SOURCES ../../voter/leader/lessor_test.cc ../../voter/leader/lessor_delay_test.cc ../../voter/leader/lessor_handover_test.cc
   DEPS lessor mvcc_testing)
 
 # The watch path at voters and learners. watch_wire is what a proxy needs of it too.

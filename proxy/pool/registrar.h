@@ -7,7 +7,7 @@
 #include "common/api/urls.h"
 #include "common/io/loop.h"
 #include "common/replica/registry/registration.h"
-#include "common/replica/registry/registry_keeper.h"
+#include "common/replica/registry/registry_renewer.h"
 #include "proxy/pool/pool.h"
 
 namespace coppice::proxy {

@@ -9,8 +9,8 @@
 #include "common/base/time.h"
 #include "common/links/own_lineage.h"
 #include "common/node/core/log.h"
-#include "common/replica/registry/registry_keeper.h"
-#include "common/replica/version/version_keeper.h"
+#include "common/replica/registry/registry_renewer.h"
+#include "voter/leader/version_keeper.h"
 
 namespace coppice::node {
 

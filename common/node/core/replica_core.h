@@ -7,7 +7,6 @@
 #include <utility>
 #include <vector>
 
-#include "common/auth/session_keeper.h"
 #include "common/io/turns.h"
 #include "common/links/own_lineage.h"
 #include "common/node/core/applier.h"
@@ -28,6 +27,7 @@
 #include "common/process/runtime.h"
 #include "common/replica/read/read_gate.h"
 #include "common/state/machine.h"
+#include "voter/leader/session_keeper.h"
 
 namespace coppice::node {
 

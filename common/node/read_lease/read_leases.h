@@ -13,9 +13,9 @@
 #include "common/node/core/log.h"
 #include "common/node/core/tail_server.h"
 #include "common/node/read_lease/board.h"
-#include "common/node/read_lease/held_writes.h"
 #include "common/replica/read_lease/agent.h"
 #include "common/state/machine.h"
+#include "voter/leader/held_writes.h"
 
 namespace coppice::node {
 

@@ -8,11 +8,11 @@
 
 #include "common/base/ids.h"
 #include "common/base/time.h"
-#include "common/replica/read_lease/authority.h"
 #include "common/replica/read_lease/grantor.h"
 #include "common/replica/read_lease/holder.h"
 #include "common/replica/read_lease/messages.h"
 #include "common/replica/read_lease/prefixes.h"
+#include "voter/leader/authority.h"
 
 namespace coppice::replica {
 

@@ -7,7 +7,7 @@
 #include <vector>
 
 #include "common/mvcc/store.h"
-#include "common/replica/registry/registry_keeper.h"
+#include "common/replica/registry/registry_renewer.h"
 
 namespace coppice::replica {
 namespace {

@@ -14,7 +14,7 @@
 #include "common/base/ids.h"
 #include "common/base/time.h"
 #include "common/mvcc/store.h"
-#include "common/replica/lease_ages.h"
+#include "voter/leader/lease_ages.h"
 
 namespace coppice::replica {
 

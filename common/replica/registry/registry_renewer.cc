@@ -1,4 +1,4 @@
-#include "common/replica/registry/registry_keeper.h"
+#include "common/replica/registry/registry_renewer.h"
 
 #include <fmt/format.h>
 

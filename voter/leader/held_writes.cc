@@ -1,4 +1,4 @@
-#include "common/node/read_lease/held_writes.h"
+#include "voter/leader/held_writes.h"
 
 #include <algorithm>
 #include <string>

@@ -1,4 +1,4 @@
-#include "common/auth/session_keeper.h"
+#include "voter/leader/session_keeper.h"
 
 namespace coppice::auth {
 

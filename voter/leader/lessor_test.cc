@@ -1,4 +1,4 @@
-#include "common/replica/lessor.h"
+#include "voter/leader/lessor.h"
 
 #include <gtest/gtest.h>
 

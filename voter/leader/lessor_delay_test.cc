@@ -12,7 +12,7 @@
 #include "common/base/rng.h"
 #include "common/mvcc/leases.h"
 #include "common/mvcc/testing/harness.h"
-#include "common/replica/lessor.h"
+#include "voter/leader/lessor.h"
 
 namespace coppice::replica {
 namespace {

@@ -1,4 +1,4 @@
-#include "common/replica/read_lease/authority.h"
+#include "voter/leader/authority.h"
 
 #include <algorithm>
 #include <utility>

@@ -1,10 +1,10 @@
-#include "common/replica/version/version_keeper.h"
+#include "voter/leader/version_keeper.h"
 
 #include <gtest/gtest.h>
 
 #include "common/base/control_entry.h"
 #include "common/mvcc/store.h"
-#include "common/replica/registry/registry_keeper.h"
+#include "common/replica/registry/registry_renewer.h"
 #include "common/replica/replica_wire.h"
 
 namespace coppice::replica {

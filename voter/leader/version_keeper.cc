@@ -1,4 +1,4 @@
-#include "common/replica/version/version_keeper.h"
+#include "voter/leader/version_keeper.h"
 
 #include <algorithm>
 #include <utility>

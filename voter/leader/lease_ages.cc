@@ -1,4 +1,4 @@
-#include "common/replica/lease_ages.h"
+#include "voter/leader/lease_ages.h"
 
 namespace coppice::replica {
 
