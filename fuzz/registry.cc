@@ -22,6 +22,7 @@
 #include "fuzz/input.h"
 #include "fuzz/stable.h"
 #include "fuzz/target.h"
+#include "voter/leader/registry_keeper.h"
 
 namespace coppice::fuzz {
 namespace {
@@ -200,12 +201,14 @@ class World {
         second_.Restart();
         return;
       case 4:
-        input.Flag() ? keeper_.BecomeLeader(now_) : keeper_.StepDown();
+        if (!input.Flag()) return keeper_.reset();
+        if (!keeper_) keeper_.emplace(now_, first_.registry());
         return;
       case 5:
-        keeper_.Confirmed(now_);
-        keeper_.Expire(now_, proposals_);
-        COPPICE_CHECK(keeper_.NextDeadline() > 0 || !keeper_.leading());
+        if (!keeper_) return;
+        keeper_->Confirmed(now_);
+        keeper_->Expire(now_, proposals_);
+        COPPICE_CHECK(keeper_->NextDeadline() > 0);
         return Propose();
       case 6: {
         Registration own = ReadNode(input);
@@ -242,8 +245,9 @@ class World {
     RenewBundle received;
     COPPICE_CHECK(DecodeRenewBundle(EncodeRenewBundle(relayed), received));
     for (const Renewal& renewal : received.renewals) COPPICE_CHECK(renewal.age >= 0);
-    keeper_.Received(now_, bundle, proposals_);
-    keeper_.Received(now_, received, proposals_);
+    if (!keeper_) return;
+    keeper_->Received(now_, bundle, proposals_);
+    keeper_->Received(now_, received, proposals_);
     Propose();
   }
 
@@ -266,7 +270,7 @@ class World {
   Time now_ = 1000 * kSecond;
   Index index_;
   Replica first_, second_;
-  replica::RegistryKeeper keeper_{first_.registry()};
+  std::optional<voter::RegistryKeeper> keeper_;
   replica::RegistryRenewer renewer_{first_.registry()};
   std::vector<std::string> proposals_;
 };

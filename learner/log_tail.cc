@@ -77,7 +77,7 @@ void LogTail::Step(Time now, Input input, Output& output) {
     }
   }
   // Most changes concern proxies, which are no candidates.
-  if ((input.registry_changed || !told_backend_changes_) &&
+  if ((!input.registry_changes.empty() || !told_backend_changes_) &&
       told_backend_changes_ != registry_.backend_changes()) {
     told_backend_changes_ = registry_.backend_changes();
     TellCandidates(now, output);

@@ -1,3 +1,29 @@
+# The parts of a Leadership that need no Raft and no I/O.
+coppice_library(leader
+  SOURCES
+    leader/authority.cc
+    leader/held_writes.cc
+    leader/lease_ages.cc
+    leader/lessor.cc
+    leader/registry_keeper.cc
+    leader/session_keeper.cc
+    leader/version_keeper.cc
+  DEPS read_lease replica auth mvcc api io base)
+
+coppice_test(lessor_test
+  SOURCES leader/lessor_test.cc leader/lessor_delay_test.cc leader/lessor_handover_test.cc
+  DEPS leader mvcc_testing)
+
+coppice_test(leader_test
+  SOURCES
+    leader/agent_test.cc
+    leader/authority_test.cc
+    leader/held_writes_test.cc
+    leader/registry_keeper_test.cc
+    leader/session_keeper_test.cc
+    leader/version_keeper_test.cc
+  DEPS leader mvcc_testing)
+
 coppice_library(voter
   SOURCES
     departure.cc
@@ -47,6 +73,7 @@ coppice_library(voter
     config/etcd_flags.cc
     config/feature_gates.cc
     config/flags.cc
+    leader/leadership.cc
     maintenance/auto_compactor.cc
     maintenance/corruption_check.cc
     maintenance/hash_comparison.cc
@@ -62,10 +89,9 @@ coppice_library(voter
     membership/member_changes.cc
     membership/member_rules.cc
     membership/outdated.cc
-    membership/silence.cc
     stamps/stamper.cc
     stamps/voter_clocks.cc
-  DEPS node state raft wal disk mvcc_rocksdb replica backup api rpc tls io base)
+  DEPS leader node state raft wal disk mvcc_rocksdb replica backup api rpc tls io base)
 
 coppice_test(voter_test
   SOURCES

@@ -11,19 +11,17 @@
 #include "common/mvcc_types/ops.h"
 #include "common/replica/registry/registry.h"
 #include "common/state/machine.h"
-#include "voter/raft/quorum.h"
 
 namespace coppice::voter {
 
 using replica::ReadGate;
 using replica::TailSource;
+using Admits = node::LagVerdict::Admits;
 
 namespace {
 
 constexpr std::uint64_t kNoToken = UINT64_MAX;  // nobody waits for the outcome
-constexpr Micros kLookAtJoining = 20 * kMillisecond;
 constexpr std::size_t kSmallCommandBytes = 8U << 10;
-constexpr std::uint64_t kCaughtUpEntries = 1000;
 
 }  // namespace
 
@@ -41,8 +39,7 @@ RaftLog::RaftLog(const Environment& environment, Options options, Rng rng,
               options_.election_timeout),
       commands_({env_.turns, env_.host, env_.transport, env_.disk, env_.store, driver_.core()},
                 options_.commands, options_.election_timeout, Rng(rng.Next())),
-      budget_({options_.entries_kept, options_.bytes_kept, options_.commands.space.quota_bytes}),
-      silence_(options_.election_timeout) {
+      budget_({options_.entries_kept, options_.bytes_kept, options_.commands.space.quota_bytes}) {
   stamper_.Raise(mvcc::NewestStampTime(env_.store));
   const wal::Wal& log = driver_.wal();
   has_unreported_snapshot_ = log.last_index() != Index(0) && log.first_index() > log.last_index();
@@ -57,7 +54,8 @@ RaftLog::RaftLog(const Environment& environment, Options options, Rng rng,
 void RaftLog::AddMetrics(metrics::Registry& registry) {
   proposals_.AddMetrics(registry);
   peers_.AddMetrics(registry);
-  changes_.AddMetrics(registry);
+  replacements_ = &registry.AddCounter("coppice_member_replacements_total",
+                                       "Members that this voter, as leader, replaced for --rejoin");
   attach_.AddMetrics(registry);
   commands_.AddMetrics(registry);
   gauges_.AddTo(registry);
@@ -97,6 +95,7 @@ io::ConnectionHandler* RaftLog::Accept(const io::Hello& hello) {
 }
 
 void RaftLog::Step(Time now, Input input, Output& output) {
+  stepped_at_ = now;
   if (departure_.exited()) return;
   if (env_.directories.in_doubt()) return departure_.ExitDirectoriesInDoubt();
   if (peers_.forgetful()) return departure_.ExitWrongDirectory(cluster_.voters.size() == 1);
@@ -107,10 +106,10 @@ void RaftLog::Step(Time now, Input input, Output& output) {
   if (attach_.refused()) return departure_.Exit(EX_CONFIG);
   if (now >= sample_at_) SampleMetrics(now);
   if (reopen_.Step(now, input.wants_reopen, peers_.TakeHeard())) peers_.ClaimReopen();
-  TakeInput(now, std::move(input));
+  TakeInput(now, input, output);
   std::vector<raft::Input> from_peers = peers_.TakeArrived();
-  NoteSenders(now, from_peers);
-  ChangeMembers(now);
+  NoteSenders(from_peers);
+  if (leadership_) leadership_->ChangeMembers(now);
   for (raft::Input& arrived : from_peers) driver_.Input(std::move(arrived));
   DropOldEntries(now);
   if (driver_.has_notes()) {
@@ -119,13 +118,10 @@ void RaftLog::Step(Time now, Input input, Output& output) {
   }
   done_.Clear();
   driver_.Step(now, done_);
-  for (const raft::ProposeResult& result : done_.proposed) {
-    if (result.token == MemberChanges::kToken) changes_.Proposed(now, result);
-    proposals_.Proposed(result);
-  }
+  if (leadership_) leadership_->AfterRaft(now, done_);
+  for (const raft::ProposeResult& result : done_.proposed) proposals_.Proposed(result);
   proposals_.Appended(done_.appended);
   NoteEntries(done_.appended);
-  if (COPPICE_MUTANT(kUncommittedMembers)) changes_.Applied(done_.appended);
   FollowMembers(now, output);
   output.committed = std::move(done_.committed);
   attach_.Step(now, done_, output);
@@ -142,7 +138,6 @@ void RaftLog::Step(Time now, Input input, Output& output) {
   }
   output.answer = leader_link_.TakeAnswer();
   output.read_leases = leader_link_.TakeReadLeases();
-  for (node::MemberAnswer& answer : changes_.Take()) output.members.push_back(std::move(answer));
   if (done_.fetch_snapshot && !std::exchange(has_unreported_snapshot_, false)) {
     output.needs_state = done_.fetch_snapshot->index;
   }
@@ -160,86 +155,79 @@ void RaftLog::NoteEntries(std::span<const EntryPtr> entries) {
   }
 }
 
-void RaftLog::TakeInput(Time now, Input input) {
+// Leadership begins and ends here, so it sees the entries that its last step has committed. A
+// voter that cannot write its log reports that it does not lead, which also ends it.
+void RaftLog::AfterApply(Time now, Output& output) {
+  if (leadership_ && (!leads() || leadership_->term() != driver_.status().term)) {
+    ProposalBatch refused;
+    leadership_->End(refused, output.replies);
+    leadership_.reset();
+    for (Input::Writes& writes : refused.writes) Propose(std::move(writes), Admits::kAll);
+  }
+  if (!leads()) return;
+  if (!leadership_) {
+    const Leadership::Environment environment{env_.core, env_.host,   driver_,       peers_,
+                                              cluster_,  lease_ages_, session_tick_, replacements_};
+    leadership_.emplace(now, environment, options_.leadership);
+  }
+  leadership_->AfterApply(now, output.replies);
+}
+
+// The leader's own proposals come again if they are dropped here.
+void RaftLog::ProposeBatch(Time now, Input& input) {
+  ProposalBatch batch{std::move(input.writes)};
+  if (leadership_) leadership_->Step(now, input, batch);
   ProposeOwnCommands(now, input);
-  const bool busy = input.verdict.admits != node::LagVerdict::Admits::kAll;
-  for (Input::Writes& writes : input.writes) {
-    if (commands_.holds_writes()) writes.refusal = Input::Refusal::kNotLeader;  // they come again
+  for (Input::Writes& writes : batch.writes) {
+    // A voter that is elected in this step must not propose them unchecked. They come again.
+    if (!leadership_ || commands_.holds_writes()) writes.refusal = Input::Refusal::kNotLeader;
     Propose(std::move(writes), input.verdict.admits);
   }
-  for (std::string& payload : input.registry) {
-    // The registry does not know yet what was proposed before. The next sign of life brings it
-    // again.
-    if (attach_.starting()) break;
-    if (busy || !ProposeOwn(RecordKind::kControl, std::move(payload))) break;
+  if (input.verdict.admits != Admits::kAll) return;
+  for (std::string& payload : batch.control) {
+    if (attach_.starting() || !ProposeOwn(RecordKind::kControl, std::move(payload))) break;
   }
-  for (std::string& payload : input.commands) {
-    if (busy || !ProposeOwn(RecordKind::kCommand, std::move(payload))) break;  // they come again
+  for (std::string& payload : batch.commands) {
+    if (!ProposeOwn(RecordKind::kCommand, std::move(payload))) break;
   }
-  for (node::MemberQuestion& question : input.members) changes_.Ask(std::move(question));
-  attach_.Take(input);
-  if (input.move_leader) driver_.Input(raft::TransferLeadership{*input.move_leader});
+}
+
+void RaftLog::TakeInput(Time now, Input& input, Output& output) {
+  lease_ages_.Step(now, env_.core.gate().fresh_as_of(), env_.core.published_term(),
+                   driver_.status().round_trip);
+  session_tick_.Observe(now, *env_.core.rules());
+  ProposeBatch(now, input);
+  std::optional<NodeId> successor;
+  for (node::CoreRequest& request : input.requests) {
+    if (auto* question = std::get_if<node::EtcdQuestion>(&request)) {
+      attach_.Ask(std::move(*question));
+    } else if (const auto* transfer = std::get_if<node::TransferLeadership>(&request)) {
+      successor = transfer->to;
+    } else if (!leadership_) {
+      Leadership::Decline(request, output.replies);
+    }
+  }
+  if (input.round_confirmed != 0) attach_.RoundCompleted(input.round_confirmed);
+  if (successor) driver_.Input(raft::TransferLeadership{*successor});
   for (const ReadGate::SendRound& round : input.rounds) SendRound(round);
-  if (!input.renewals.empty()) leader_link_.SendRenewals(input.renewals);
+  if (!leadership_ && !input.renewals.empty()) leader_link_.SendRenewals(input.renewals);
   for (const replica::ToGrantor& message : input.read_leases) leader_link_.SendReadLease(message);
-  driver_.SetRecordsCommit(busy);
+  driver_.SetRecordsCommit(input.verdict.admits != Admits::kAll);
   driver_.SetTakesEntries(input.verdict.takes_entries);
   driver_.SetCondition(attach_.ConditionWith(commands_.condition()), input.lag.wait_max);
   if (!slow_leader_.MayHandOver(now, input.verdict.hand_over)) return;
   const NodeId faster = driver_.core().FasterVoter(input.lag.slow_wait, now);
-  if (faster == NodeId() || input.move_leader) return;
+  if (faster == NodeId() || successor) return;
   slow_leader_.Attempted(now);
   driver_.Input(raft::TransferLeadership{faster});
 }
 
-void RaftLog::NoteSenders(Time now, const std::vector<raft::Input>& arrived) {
-  silence_.Step(now, leads() ? driver_.status().term : Term());
+void RaftLog::NoteSenders(const std::vector<raft::Input>& arrived) {
   for (const raft::Input& input : arrived) {
     const auto* const received = std::get_if<raft::Received>(&input);
     if (received != nullptr && cluster_.members.Find(received->from) != nullptr) {
-      silence_.Heard(received->from);
+      if (leadership_) leadership_->Heard(received->from);
       if (const auto due = ReceiptFor(driver_.core(), *received)) peers_.Send(received->from, *due);
-    }
-  }
-}
-
-// Whoever is to be removed while it leads hands over first: so nobody waits for an election.
-void RaftLog::ChangeMembers(Time now) {
-  if (!leads()) return changes_.LostLead();
-  const std::uint64_t last = driver_.wal().last_index().value();
-  if (now >= look_at_joining_) LetVote(now);
-  if (!changes_.IsDue(now)) return;
-  // What is in the log alone may be lost again: nothing is said, or built, on it.
-  if (driver_.core().configuration_index() > driver_.status().commit) return changes_.Wait(now);
-  const MemberHealth health{cluster_.self,
-                            [this](NodeId id) { return peers_.Connected(id); },
-                            [this, last](NodeId id) {
-                              return static_cast<double>(driver_.core().MatchOf(id).value()) /
-                                     static_cast<double>(last);
-                            },
-                            options_.learners_max,
-                            &silence_,
-                            options_.replace_after};
-  auto change = changes_.Next(cluster_.members, health);
-  if (!change) return;
-  if (cluster_.voters.size() > 1 && !raft::IsVoter(change->configuration, cluster_.self)) {
-    changes_.Withdraw();
-    changes_.LostLead();
-    return driver_.Input(raft::ResignLeadership{});
-  }
-  driver_.Input(*std::move(change));
-}
-
-// Those that were added and have caught up.
-void RaftLog::LetVote(Time now) {
-  look_at_joining_ = kNever;
-  for (const replica::Member& member : cluster_.members.members) {
-    if (!member.joining) continue;
-    look_at_joining_ = now + kLookAtJoining;
-    const std::optional<std::uint64_t> lag = driver_.core().LagOf(member.id, now);
-    const bool here = member.directory != 0 && lag && *lag <= kCaughtUpEntries;
-    if (here && peers_.Connected(member.id) && changes_.idle()) {
-      changes_.Ask(replica::MemberVotes{member.id});
     }
   }
 }
@@ -260,14 +248,15 @@ void RaftLog::FollowMembers(Time now, Output& output) {
 bool RaftLog::TakeMembers() {
   members_index_ = driver_.core().configuration_index();
   Cluster next = ClusterAsOf(cluster_, driver_.core().configuration());
-  look_at_joining_ = 0;
+  if (leadership_) leadership_->ConfigurationChanged();
   if (next.members == cluster_.members) return false;
   std::swap(cluster_, next);
   peers_.SetMembers(cluster_.Others());
   // The silence of a member that has just started counts from now.
   for (const replica::Member& member : cluster_.members.members) {
     const replica::Member* const was = next.members.Find(member.id);
-    if (was == nullptr || was->directory != member.directory) silence_.Heard(member.id);
+    const bool started = was == nullptr || was->directory != member.directory;
+    if (leadership_ && started) leadership_->Heard(member.id);
   }
   const PeerAddress* const leader = cluster_.Find(leader_);
   const PeerAddress* const before = next.Find(leader_);
@@ -312,6 +301,7 @@ void RaftLog::SkippedTo(Index index) {
   applied_ = index;
   driver_.Applied(index);
   proposals_.Overtaken();
+  lease_ages_.Reset();
   stamper_.Raise(mvcc::NewestStampTime(env_.store));
   attach_.Applied(/*snapshot=*/true);
   replica::Membership members;
@@ -329,10 +319,9 @@ std::vector<api::Url> RaftLog::Neighbors() const {
 }
 
 void RaftLog::Propose(Input::Writes writes, node::LagVerdict::Admits admits) {
-  using enum node::LagVerdict::Admits;
   for (node::WriteIntent& intent : writes.intents) {
-    const bool busy =
-        admits == kNone || (admits == kSmall && intent.payload.size() >= kSmallCommandBytes);
+    const bool busy = admits == Admits::kNone ||
+                      (admits == Admits::kSmall && intent.payload.size() >= kSmallCommandBytes);
     const bool refused = busy || writes.refusal == Input::Refusal::kBusy;
     const bool has_room = !refused && proposals_.HasRoom(intent.cost) && FitsQuota(intent.cost);
     raft::Proposal proposal;
@@ -387,13 +376,10 @@ void RaftLog::SendRound(const ReadGate::SendRound& round) {
 
 void RaftLog::FollowLeader(Output& output) {
   const raft::Status& status = driver_.status();
-  const bool led = std::exchange(led_, leads());
-  if (led_ && !led) {
-    look_at_joining_ = 0;
-    slow_leader_.Elected(status.appointed);
-  }
-  if (status.leader == leader_ && led == led_) return;
-  if (led_) {
+  const bool led = leadership_.has_value();
+  if (leads() && !led) slow_leader_.Elected(status.appointed);
+  if (status.leader == leader_ && led == leads()) return;
+  if (leads()) {
     COPPICE_LOG(kInfo, "became leader at term {}", status.term.value());
   } else {
     COPPICE_LOG(kInfo, "leader is {:x} at term {}", status.leader.value(), status.term.value());
@@ -441,15 +427,15 @@ void RaftLog::MembersApplied(const replica::Membership& members) {
 
 bool RaftLog::HasWork() const {
   if (departure_.exited()) return false;
-  return changes_.HasAnswers() || driver_.HasWork() || peers_.HasArrived() ||
-         leader_link_.HasArrived() || attach_.HasWork();
+  return (leadership_ && leadership_->HasWork(stepped_at_)) || driver_.HasWork() ||
+         peers_.HasArrived() || leader_link_.HasArrived() || attach_.HasWork();
 }
 
 Time RaftLog::NextDeadline() const {
   if (departure_.exited()) return kNever;
-  const Time change_at = leads() ? std::min(changes_.NextDeadline(), look_at_joining_) : kNever;
+  const Time leader_due = leadership_ ? leadership_->NextDeadline(stepped_at_) : kNever;
   return std::min({driver_.NextDeadline(), commands_.NextDeadline(), attach_.NextDeadline(),
-                   change_at, departure_.due(), reopen_.NextDeadline()});
+                   leader_due, departure_.due(), reopen_.NextDeadline()});
 }
 
 node::Log::Standing RaftLog::standing() const {
@@ -477,13 +463,21 @@ void RaftLog::Applied(std::span<const EntryPtr> entries, mvcc::ApplyOutput& out)
   applied_ = entries.back()->index();
   driver_.Applied(applied_);
   proposals_.Applied(entries, out);
-  changes_.Applied(entries);
+  lease_ages_.Applied(stepped_at_, out.leases);
+  session_tick_.Observe(stepped_at_, *env_.core.rules());
+  if (leadership_) leadership_->Applied(stepped_at_, entries, out);
   attach_.Applied(/*snapshot=*/false);
   replica::Membership members;
   if (entries.back()->kind() == RecordKind::kConfiguration &&
       replica::MembershipIn(entries.back()->payload(), members)) {
     MembersApplied(members);
   }
+}
+
+std::vector<node::WriteOutcome> RaftLog::TakeOutcomes(int loop) {
+  std::vector<node::WriteOutcome> outcomes = proposals_.Take(loop);
+  if (leadership_) leadership_->TakeNotices(loop, outcomes);
+  return outcomes;
 }
 
 StatusOr<std::vector<EntryPtr>> RaftLog::Read(Index from, Index to, std::size_t bytes_max) const {

@@ -13,14 +13,13 @@
 #include "common/node/core/log.h"
 #include "voter/attach/driver.h"
 #include "voter/departure.h"
+#include "voter/leader/leadership.h"
 #include "voter/leader_link.h"
 #include "voter/log_gauges.h"
 #include "voter/maintenance/log_budget.h"
 #include "voter/maintenance/own_commands.h"
 #include "voter/membership/cluster.h"
 #include "voter/membership/directories.h"
-#include "voter/membership/member_changes.h"
-#include "voter/membership/silence.h"
 #include "voter/peers.h"
 #include "voter/proposals.h"
 #include "voter/quota_gate.h"
@@ -44,14 +43,15 @@ class RaftLog final : public node::Log {
     // What stays of the log when the store has its entries on disk: see LogBudget.
     std::uint64_t entries_kept = 100'000;
     std::uint64_t bytes_kept = 256U << 20;
-    int learners_max = 1;  // Raft learners
     Micros election_timeout = kSecond;
-    Micros replace_after = 60 * kSecond;  // MemberHealth::replace_after
+    Micros round_interval = kSecond;  // the longest time between a leader's ReadIndex rounds
+    Leadership::Options leadership;
     // Called when the connection to another voter has been made or lost.
     std::function<void(NodeId, bool connected)> on_voter_connection = [](NodeId, bool) {};
   };
   // What it works with; all of it outlives the log.
   struct Environment {
+    node::ReplicaCore& core;
     io::Turns& turns;  // of whoever steps the log
     process::Host& host;
     io::Transport& transport;
@@ -76,6 +76,8 @@ class RaftLog final : public node::Log {
   const Cluster& cluster() const { return cluster_; }  // as of the newest configuration
 
   void Step(Time now, Input input, Output& output) override;
+  void AfterApply(Time now, Output& output) override;
+  bool NeedsRounds() const override { return leadership_ && leadership_->NeedsRounds(); }
   bool HasWork() const override;
   Time NextDeadline() const override;
   Standing standing() const override;
@@ -84,7 +86,7 @@ class RaftLog final : public node::Log {
   replica::Registration Own() const override;
   std::pair<Index, Index> Awaited() const override { return proposals_.Awaited(); }
   void Applied(std::span<const EntryPtr> entries, mvcc::ApplyOutput& out) override;
-  std::vector<node::WriteOutcome> TakeOutcomes(int loop) override { return proposals_.Take(loop); }
+  std::vector<node::WriteOutcome> TakeOutcomes(int loop) override;
   Index first_index() const override { return driver_.wal().first_index(); }
   StatusOr<std::vector<EntryPtr>> Read(Index from, Index to, std::size_t bytes_max) const override;
   void TrimCache(std::size_t bytes_max) override { driver_.TrimWindow(bytes_max); }
@@ -104,13 +106,12 @@ class RaftLog final : public node::Log {
 
  private:
   bool leads() const { return driver_.status().role == raft::Role::kLeader; }
-  void TakeInput(Time now, Input input);
+  void TakeInput(Time now, Input& input, Output& output);
+  void ProposeBatch(Time now, Input& input);
   void Propose(Input::Writes writes, node::LagVerdict::Admits admits);
   void ProposeOwnCommands(Time now, const Input& input);
   bool FitsQuota(const mvcc::CommandCost& cost);
-  void NoteSenders(Time now, const std::vector<raft::Input>& arrived);
-  void ChangeMembers(Time now);
-  void LetVote(Time now);
+  void NoteSenders(const std::vector<raft::Input>& arrived);
   void FollowMembers(Time now, Output& output);
   bool TakeMembers();
   void MembersApplied(const replica::Membership& members);
@@ -135,24 +136,25 @@ class RaftLog final : public node::Log {
   SlowLeader slow_leader_{options_.election_timeout};
   ReopenTurn reopen_{cluster_.self, options_.election_timeout};
   LogBudget budget_;
-  MemberChanges changes_;
-  Silence silence_;
   Stamper stamper_;
   // The voter started from a snapshot that the leader may not know of. The leader's next request to
   // fetch one is then out of date; it asks again if this voter's heartbeat reply is not enough.
   bool has_unreported_snapshot_ = false;
-  Time look_at_joining_ = 0;
   std::size_t removed_members_ = 0;
   bool removed_ = false;  // this voter, from the cluster
   Departure departure_{env_.host, env_.disk, options_.commands.space.data_dir};
-  RaftDriver::Output done_;  // of one step; empty between
-  NodeId leader_;            // as the read gate knows it
-  bool led_ = false;
+  RaftDriver::Output done_;                    // of one step; empty between
+  NodeId leader_;                              // as the read gate knows it
   Index applied_;                              // since the start
   Index newest_change_;                        // Standing::newest_change
   std::optional<std::uint64_t> told_changes_;  // of the peers' connections, to subscribers
   Time sample_at_ = 0;
   LogGauges gauges_;
+  Time stepped_at_ = 0;
+  LeaseAges lease_ages_{options_.election_timeout, options_.round_interval};
+  SessionTick session_tick_{cluster_.id};
+  metrics::Counter* replacements_ = nullptr;  // after AddMetrics
+  std::optional<Leadership> leadership_;
 };
 
 }  // namespace coppice::voter

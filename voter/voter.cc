@@ -336,9 +336,10 @@ RaftLog::Options Voter::LogOptions() const {
   options.commands.auto_compaction = options_.auto_compaction;
   options.commands.corrupt_check_interval = options_.corrupt_check_interval;
   options.attach = options_.attach;
-  options.learners_max = options_.learners_max;
   options.election_timeout = options_.election_timeout;
-  options.replace_after = options_.replace_after;
+  options.round_interval = kRefreshAlone;
+  options.leadership = {options_.election_timeout, options_.learners_max, options_.replace_after,
+                        options_.flags.auth.token_ttl};
   options.entries_kept = options_.log_entries_kept;
   options.bytes_kept = options_.log_bytes_kept;
   options.commands.space.self = cluster_.self;
@@ -371,9 +372,9 @@ void Voter::Wire(const raft::BootState& boot, std::unique_ptr<mvcc::Store> store
   config.term_id_seed = runtime_.host().RandomId();
   auto raft =
       std::make_unique<raft::Core>(config, boot, Rng(rng.Next()), runtime_.core().Refresh());
-  const RaftLog::Environment environment{core.turns(),   runtime_.host(), tier_->transport(),
-                                         *storage_.disk, core.store(),    cluster_,
-                                         directories_};
+  const RaftLog::Environment environment{
+      core,           core.turns(), runtime_.host(), tier_->transport(),
+      *storage_.disk, core.store(), cluster_,        directories_};
   RaftLog::Options options = LogOptions();
   options.driver.applied = boot.applied;
   log_ = std::make_unique<RaftLog>(environment, std::move(options), Rng(rng.Next()),

@@ -1,6 +1,6 @@
 # Users, roles and the checks that follow from them: pure.
 coppice_library(auth
-  SOURCES access.cc change.cc change_codec.cc range_set.cc rows.cc rules_wire.cc ../../voter/leader/session_keeper.cc
+  SOURCES access.cc change.cc change_codec.cc range_set.cc rows.cc rules_wire.cc
           sessions.cc sessions_delta.cc
   DEPS mvcc_types base absl::btree absl::inlined_vector absl::strings)
 

@@ -2,8 +2,7 @@
 
 #include <gtest/gtest.h>
 
-#include "common/auth/testing/test_rules.h"
-#include "voter/leader/session_keeper.h"
+#include "common/auth/change.h"
 
 namespace coppice::auth {
 namespace {
@@ -51,30 +50,6 @@ TEST(Sessions, ALoginDoesNotContinueOneThatWasNeverRenewed) {
   sessions = sessions.AfterTick(80, {}).AfterTick(80, {});
   EXPECT_TRUE(sessions.IsLive(session));
   EXPECT_FALSE(sessions.CanContinue(session, 80));
-}
-
-TEST(SessionKeeper, ANewLeaderTicksWhenTheOldOneWouldHaveAndADuplicateIsIgnored) {
-  TestRules rules;
-  rules.Apply(RootAndAlice());
-  SessionKeeper keeper({kTestCluster, 8 * kSecond});
-  EXPECT_FALSE(keeper.Step(10 * kSecond, /*leads=*/false, *rules.now));
-  EXPECT_EQ(keeper.NextDeadline(), kNever);
-  EXPECT_FALSE(keeper.Step(11 * kSecond - 1, /*leads=*/true, *rules.now));
-  keeper.Used(std::vector<std::uint64_t>{9, 4});
-  const Change tick = keeper.Step(11 * kSecond, true, *rules.now).value();
-  EXPECT_EQ(tick.used, (std::vector<std::uint64_t>{4, 9}));
-  EXPECT_EQ(keeper.Step(keeper.NextDeadline(), true, *rules.now), tick);
-  rules.Apply({tick, tick});
-  EXPECT_EQ(rules.now->sessions->clock, 1U);
-}
-
-TEST(SessionKeeper, DrawsAKeyForAnotherCluster) {
-  TestRules rules;
-  rules.Apply(RootAndAlice());
-  SessionKeeper keeper({kTestCluster + 1, 8 * kSecond, [] { return "new key"; }});
-  rules.Apply({keeper.Step(kSecond, true, *rules.now).value()});
-  EXPECT_EQ(rules.now->TokenKeyFor(kTestCluster + 1), "new key");
-  EXPECT_EQ(rules.now->TokenKeyFor(kTestCluster), "");
 }
 
 }  // namespace

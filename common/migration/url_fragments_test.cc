@@ -102,12 +102,9 @@ TEST_F(FragmentsInRegistry, ANodeRegistersAgainOnlyIfTheyLackSomething) {
 
   own.namespace_urls.push_back({38, "http://h:5"});
   renewer.SetOwn(own);
-  replica::RegistryKeeper keeper(registry_);
-  keeper.BecomeLeader(kSecond);
-  std::vector<std::string> proposed;
-  keeper.Received(kSecond, renewer.Take(kSecond), proposed);
-  ASSERT_EQ(proposed.size(), 1U);
-  ASSERT_TRUE(Apply(proposed[0]));
+  const replica::RenewBundle bundle = renewer.Take(kSecond);
+  ASSERT_EQ(bundle.joins.size(), 1U);
+  ASSERT_TRUE(Join(bundle.joins[0]));
   EXPECT_EQ(registry_.Find(own.id)->registration, own);
 }
 

@@ -12,7 +12,6 @@ coppice_library(node
     core/apply_stage.cc
     core/cache_sizer.cc
     core/compaction_hasher.cc
-    core/enrollment.cc
     core/erase_pace.cc
     core/facts_board.cc
     core/idle_trim.cc
@@ -29,8 +28,8 @@ coppice_library(node
     core/wait_tracker.cc
     core/writer_upkeep.cc
     read_lease/board.cc
-    ../../voter/leader/held_writes.cc
     read_lease/read_leases.cc
+    requests/core_channel.cc
     requests/detour.cc
     requests/etcd_relay.cc
     requests/leader_forwarder.cc
@@ -75,7 +74,7 @@ coppice_library(node
     services/stamp_service.cc
     services/top_service.cc
     event_feed.cc
-  DEPS ui backup links process api state replica read_lease lessor watch api_frontend api_watch_edge mvcc trace io base)
+  DEPS ui backup links process api state replica read_lease watch api_frontend api_watch_edge mvcc trace io base)
 
 coppice_test(node_test
   SOURCES
@@ -84,7 +83,6 @@ coppice_test(node_test
     condition_test.cc
     lag_test.cc
     core/compaction_hasher_test.cc
-    core/enrollment_test.cc
     core/facts_board_test.cc
     core/erase_pace_test.cc
     core/idle_trim_test.cc
@@ -101,8 +99,8 @@ coppice_test(node_test
     core/view_audience_test.cc
     core/wait_tracker_test.cc
     read_lease/board_test.cc
-    ../../voter/leader/held_writes_test.cc
     read_lease/io_loop_test.cc
+    requests/core_channel_test.cc
     requests/pending_writes_test.cc
     requests/read_grant_test.cc
     requests/reads_test.cc

@@ -52,7 +52,7 @@ bool Starts(Tier tier, api::Method method, std::string_view request, Ending endi
       if (ending == Ending::kClosedLater) *call.connection_closed_ = true;
     });
   }
-  return !core.proposed.empty() || core.orders > 0 || forwarder.forwarded > 0;
+  return !core.proposed.empty() || !core.requests.empty() || forwarder.forwarded > 0;
 }
 
 TEST(Cancellation, OnlyARevocationOnAClosedConnectionStarts) {

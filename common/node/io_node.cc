@@ -49,38 +49,21 @@ bool ActsOnTheCore(api::Method method) {
 IoNode::IoNode(io::Loop& loop, const Options& options, mvcc::Store& store, CorePort& core,
                Forwarder& forwarder)
     : state_(loop, StateOptions(options, *this), store, core, forwarder),
-      kv_(state_, core),
-      leases_(loop, {options.index, options.seed, this}, state_, core),
-      cluster_(loop, {options.index, options.seed + 1, options.authenticates_peers}, state_, core),
+      leases_(loop, state_, options.seed),
+      cluster_(state_, options.seed + 1, options.authenticates_peers),
       maintenance_(loop, state_, core),
-      top_(state_),
       admin_(loop, state_, core, top_, options.requests_per_second),
       passwords_(loop, options.host),
       auth_(state_, passwords_, options.host),
-      logins_(state_, core, passwords_, options.host),
-      downgrade_(loop, state_, core),
-      read_leases_(state_),
-      key_usage_(state_),
+      logins_(state_, passwords_, options.host),
+      downgrade_(loop, state_),
       stamps_(state_, options.host),
       sender_(loop, options.host, state_, options.tuning.state_part_bytes),
       backups_(loop, options.host, state_),
       hashes_(loop, options.host, state_) {
-  kv_.Register(methods_);
-  leases_.Register(methods_);
-  cluster_.Register(methods_);
-  maintenance_.Register(methods_);
-  admin_.Register(methods_);
-  auth_.Register(methods_);
-  logins_.Register(methods_);
-  downgrade_.Register(methods_);
-  read_leases_.Register(methods_);
-  key_usage_.Register(methods_);
-  stamps_.Register(methods_);
-  top_.Register(methods_);
-  sender_.Register(methods_);
-  backups_.Register(methods_);
-  hashes_.Register(methods_);
-  state_.etcd().Register(methods_);
+  const auto register_all = [this](auto&... services) { (services.Register(methods_), ...); };
+  register_all(kv_, leases_, cluster_, maintenance_, admin_, auth_, logins_, downgrade_,
+               read_leases_, key_usage_, stamps_, top_, sender_, backups_, hashes_, state_.etcd());
 }
 
 void IoNode::Serve(const api::Request& request, std::unique_ptr<api::Replier> replier) {
@@ -104,14 +87,7 @@ void IoNode::Dispatch(const api::Request& request, std::unique_ptr<api::Replier>
       clearance == api::Clearance::kByRequest || clearance == api::Clearance::kAnyone;
   if (!checked_later && !state_.Permit(clearance, request, replier)) return;
   if (EtcdRelay::Refuse(*state_.facts(), request.method, *replier)) return;
-  methods_.Handle(request, std::move(replier));
-}
-
-void IoNode::FactsChanged(const FactsPtr& facts) {
-  const bool moved = state_.facts()->leader != facts->leader;
-  state_.FactsChanged(facts);
-  downgrade_.FactsChanged();
-  if (moved) maintenance_.LeaderChanged();
+  methods_.Handle(state_, request, std::move(replier));
 }
 
 }  // namespace coppice::node

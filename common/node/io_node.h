@@ -45,38 +45,33 @@ class IoNode final : public api::Node {
   bool Serves(api::Method method) const override { return methods_.Has(method); }
   api::Authenticator* authenticator() override { return &state_.authenticator(); }
 
-  void FactsChanged(const FactsPtr& facts);
+  void FactsChanged(const FactsPtr& facts) { state_.FactsChanged(facts); }
 
-  // For services that are streams, and for the core's answers.
+  // For services that are streams, and for the core's replies.
   StateAccess& state() { return state_; }
   PasswordWork& passwords() { return passwords_; }
   TopService& top() { return top_; }
-  KvService& kv() { return kv_; }
-  LeaseService& leases() { return leases_; }
-  ClusterService& cluster() { return cluster_; }
-  MaintenanceService& maintenance() { return maintenance_; }
   const StateSender& sender() const { return sender_; }
   bool idle() const {
-    return state_.idle() && kv_.idle() && leases_.idle() && maintenance_.idle() &&
-           backups_.idle() && hashes_.idle() && cluster_.idle() && passwords_.idle();
+    return state_.idle() && backups_.idle() && hashes_.idle() && passwords_.idle();
   }
 
  private:
   void Dispatch(const api::Request& request, std::unique_ptr<api::Replier> replier);
 
   StateAccess state_;
-  KvService kv_;
+  KvService kv_{state_};
   LeaseService leases_;
   ClusterService cluster_;
   MaintenanceService maintenance_;
-  TopService top_;
+  TopService top_{state_};
   AdminService admin_;
   PasswordWork passwords_;
   AuthService auth_;
   LoginService logins_;
   DowngradeService downgrade_;
-  ReadLeaseService read_leases_;
-  KeyUsageService key_usage_;
+  ReadLeaseService read_leases_{state_};
+  KeyUsageService key_usage_{state_};
   StampService stamps_;
   StateSender sender_;
   BackupService backups_;

@@ -55,7 +55,8 @@ WatchService::Options WatchOptions(int index, const IoSettings& settings, links:
           settings.events,
           api::CountCompactedWatches(metrics),
           settings.watch_memory,
-          [lineage = settings.lineage] { return replica::HistoryName(lineage->Get()); }};
+          [lineage = settings.lineage] { return replica::HistoryName(lineage->Get()); },
+          settings.event_feed};
 }
 
 // Of the time, what reads must leave. Writes come first at a voter, and all rounds of the cluster
@@ -74,7 +75,6 @@ IoServices::IoServices(io::Loop& loop, int index, const IoSettings& settings, mv
       index_(index),
       loops_(settings.loops),
       crowd_(settings.tuning.crowd_connections),
-      core_(core),
       store_(store),
       waits_(*settings.waits),
       metrics_(metrics),
@@ -188,14 +188,14 @@ void IoServices::OnRenewals(const io::Hello& from, std::string_view payload) {
   replica::RenewBundle bundle;
   if (!replica::DecodeRenewBundle(payload, bundle)) return;
   bundle.SetSenderVersion(NodeId(from.node_id), from.version, from.unverified);
-  if (!Crowded() || !bundle.joins.empty()) return core_.Renewals(index_, std::move(bundle));
+  if (!Crowded() || !bundle.joins.empty()) return node_.state().core().Send(std::move(bundle));
   std::vector<replica::Renewal>& held = renewals_.renewals;
   held.insert(held.end(), bundle.renewals.begin(), bundle.renewals.end());
   if (held.size() >= kRenewalsHeldMax) FlushRenewals();
 }
 
 void IoServices::FlushRenewals() {
-  if (!renewals_.empty()) core_.Renewals(index_, std::exchange(renewals_, {}));
+  if (!renewals_.empty()) node_.state().core().Send(std::exchange(renewals_, {}));
 }
 
 void IoServices::UpdateFigures() {

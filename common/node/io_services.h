@@ -50,6 +50,7 @@ struct IoSettings {
   WaitTracker* waits = nullptr;
   api::HighWaterMarks* marks = nullptr;
   mvcc::EventMemory events;
+  std::shared_ptr<EventFeed> event_feed;
   const mvcc::WatchMemory* watch_memory = nullptr;
   // Of all loops together. Each adds the change of its own rate once a second.
   std::shared_ptr<std::atomic<std::int64_t>> requests_per_second =
@@ -105,17 +106,9 @@ class IoServices final : public IoPort, private api::DelaySource {
   void WritesDone(std::vector<WriteOutcome> outcomes) override {
     node_.state().WritesDone(std::move(outcomes));
   }
-  void LeasesAnswered(const std::vector<replica::Lessor::Answer>& answers) override {
-    node_.leases().Answered(answers);
+  void Complete(const std::vector<CoreReply>& replies) override {
+    node_.state().core().Complete(replies);
   }
-  void MembersChanged(const MemberAnswer& answer) override {
-    node_.cluster().MembersChanged(answer);
-  }
-  void EtcdAnswered(const std::vector<EtcdAnswer>& answers) override {
-    node_.state().etcd().Answered(answers);
-  }
-  void Defragmented(const Status& status) override { node_.maintenance().Defragmented(status); }
-  void Erased() override { node_.kv().Erased(); }
   void FactsChanged(const FactsPtr& facts) override;
   void RegistryChanged(const replica::RegistryChangesPtr& changes) override {
     registry_.Changed(changes);
@@ -145,8 +138,7 @@ class IoServices final : public IoPort, private api::DelaySource {
   const process::Host& host_;
   const int index_;
   const int loops_;
-  const std::size_t crowd_;  // Tuning::crowd_connections
-  CorePort& core_;
+  const std::size_t crowd_;        // Tuning::crowd_connections
   replica::RenewBundle renewals_;  // for the core loop, at the next tick
   mvcc::Store& store_;
   WaitTracker& waits_;

@@ -3,25 +3,22 @@
 #include <cstdint>
 #include <memory>
 #include <string>
-#include <string_view>
 #include <vector>
 
 #include "common/base/ids.h"
 #include "common/base/time.h"
 #include "common/mvcc/store.h"
 #include "common/node/condition.h"
-#include "common/node/etcd_question.h"
+#include "common/node/core_requests.h"
 #include "common/replica/membership.h"
 #include "common/replica/registry/registration.h"
 #include "common/replica/registry/registry.h"
 #include "common/replica/version/cluster_version.h"
-#include "voter/leader/lessor.h"
 
 // What a process's io loops and its core loop say to each other. Everything crosses by value in one
 // post per turn and direction; in the one-loop form it is a plain call.
 namespace coppice::node {
 
-class EventFeed;
 struct NodeTracing;
 class ReadLeaseBoard;
 
@@ -54,7 +51,8 @@ struct Facts : TurnFacts {
   std::uint64_t registry_version = 0;
   replica::MembershipPtr membership{};  // without members: it has never changed
   std::vector<std::pair<NodeId, mvcc::AlarmType>> alarms;
-  std::uint64_t quota_bytes = 0;  // --quota-backend-bytes; 0: the default
+  std::uint64_t defragmentations = 0;  // that have ended
+  std::uint64_t quota_bytes = 0;       // --quota-backend-bytes; 0: the default
   replica::ClusterVersionPtr version = std::make_shared<const replica::ClusterVersion>();
   MinorVersion cluster_version = kUnknownVersion;  // version->Current()
   std::shared_ptr<ReadLeaseBoard> read_leases{};   // null until the core has started
@@ -93,19 +91,9 @@ struct WriteOutcome {
   Micros work = 0;
 };
 
-// That the members of the cluster be changed.
-struct MemberQuestion {
-  int loop = 0;             // the io loop that asks
-  std::uint64_t token = 0;  // its name for it
-  replica::MemberChange change;
-};
-struct MemberAnswer {
-  int loop = 0;
-  std::uint64_t token = 0;
-  Status status;                  // not OK: nothing was changed, or the outcome is unknown
-  bool not_leader = false;        // nothing was: the leader is to be asked
-  NodeId member{};                // that the change was about
-  replica::Membership members{};  // from now on
+struct CommitIndexes {
+  Index local;   // the newest committed entry that this node's log has heard of
+  Index leader;  // or the index of a later ReadIndex round, which tells of entries not yet sent
 };
 
 // CorePort is what io loops may ask of the core loop. Thread: any io loop's.
@@ -117,37 +105,15 @@ class CorePort {
   virtual void Propose(int loop, std::vector<WriteIntent> intents) = 0;
   // Nobody awaits these writes any more. Those that are still held are dropped.
   virtual void Withdraw(int loop, std::vector<std::uint64_t> tokens) = 0;
-  // Hands leadership to that voter, if this process leads; who leads then shows in the facts.
-  virtual void MoveLeader(NodeId to) = 0;
-  // If this process leads; MembersChanged follows.
-  virtual void ChangeMembers(MemberQuestion question) = 0;
-  // Starts a downgrade to `target`, or cancels it with 0, if this process leads. The result shows
-  // in the facts.
-  virtual void SetDowngrade(MinorVersion /*target*/) {}
-  // Gives the store's unused space back, in the background; Defragmented follows on every loop.
-  virtual void Defragment() = 0;
-  // Erased follows on every loop once the rows are gone that compactions have released.
-  virtual void AwaitErased() = 0;
+  // A batch of the loop's CoreChannel. The replies come with IoPort::Complete.
+  virtual void Submit(int loop, std::vector<CoreRequest> requests) = 0;
   // The loop has watchers (or none any more): whether it wants Events.
   virtual void WantEvents(int loop, bool wanted) = 0;
-  // Where the loops take their events. Null in the one-loop form: they come with ViewPublished.
-  virtual std::shared_ptr<EventFeed> event_feed() { return nullptr; }
-  // About leases, of which only the leader knows when they end. LeasesAnswered follows.
-  virtual void AskLessor(std::vector<replica::Lessor::Question> questions) = 0;
-  // For the attached etcd, if this process leads. EtcdAnswered follows.
-  virtual void AskEtcd(std::vector<EtcdQuestion> /*questions*/) {}
-  // Sessions of simple tokens that are in use, for the next tick if this process leads.
-  virtual void SessionsUsed(std::vector<std::uint64_t> /*sessions*/) {}
-  // The newest committed entry that this node's log has heard of.
-  virtual Index commit() const { return {}; }
-  // The same, or the index of a later ReadIndex round, which tells of entries that were not sent.
-  virtual Index leader_commit() const { return {}; }
+  virtual CommitIndexes commit() const { return {}; }
   // A loop's clients have begun to read a prefix (ReadLeaseBoard::Admission).
   virtual void ReadLeaseWanted() {}
   // Since when that loop has tried in vain to connect to the leader for writes; kNever: it is over.
   virtual void ForwardingDown(int /*loop*/, Time /*since*/) {}
-  // Signs of life that came over one of loop `loop`'s connections, on their way to the leader.
-  virtual void Renewals(int loop, replica::RenewBundle bundle) = 0;
 };
 
 // IoPort is what the core loop tells an io loop. Thread: that loop's.
@@ -160,11 +126,7 @@ class IoPort {
   // this loop wants them and there is no EventFeed. The view itself may be seen before.
   virtual void ViewPublished(Revision revision, const std::vector<mvcc::EventBatchPtr>& events) = 0;
   virtual void WritesDone(std::vector<WriteOutcome> outcomes) = 0;
-  virtual void Defragmented(const Status& status) = 0;
-  virtual void Erased() {}  // CorePort::AwaitErased
-  virtual void LeasesAnswered(const std::vector<replica::Lessor::Answer>& /*answers*/) {}
-  virtual void MembersChanged(const MemberAnswer& /*answer*/) {}
-  virtual void EtcdAnswered(const std::vector<EtcdAnswer>& /*answers*/) {}
+  virtual void Complete(const std::vector<CoreReply>& replies) = 0;
   virtual void FactsChanged(const FactsPtr& facts) = 0;
   // The registry's next change; the first one is its whole contents.
   virtual void RegistryChanged(const replica::RegistryChangesPtr& /*changes*/) {}

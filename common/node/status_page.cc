@@ -145,7 +145,7 @@ void StatusPage::ReadLoop(int index, ui::Sample& sample, bool with_proxies) {
   const Facts& facts = *io.node().state().facts();
   ui::Figures& own = sample.own;
   if (index == 0) {
-    const Index commit = tier_.core().leader_commit();  // before the view, which then is no older
+    const Index commit = tier_.core().commit().leader;  // before the view, which then is no older
     replica::DecodeNodeState(io.StateBytes(), own.state.emplace());
     own.unapplied_entries = commit - std::min(commit, own.state->applied);
     own.parent = facts.parent;

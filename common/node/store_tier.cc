@@ -37,7 +37,6 @@ ReplicaCore::Options CoreOptions(const process::Runtime& runtime, const StoreTie
   core.self = NodeId(options.hello.node_id);
   core.learner = options.hello.role == NodeRole::kLearner;
   core.from_snapshot = options.place.taken_at() != Index(0);
-  core.token_ttl = options.flags.auth.token_ttl;
   core.gate.boot_nonce = options.hello.boot_nonce;
   core.gate.gap_max = runtime.one_loop() ? 0 : 500;
   core.tail.cluster_id = core.cluster_id;
@@ -179,6 +178,7 @@ IoSettings StoreTier::Settings() {
   settings.tracing = tracing();
   settings.waits = &core_.waits();
   settings.marks = &marks_;
+  settings.event_feed = core_.event_feed();
   const auto limits = mvcc::EventLimits::For(runtime_.memory().limit(), runtime_.io_count());
   settings.events = {options_.tuning.event_limits.value_or(limits), runtime_.memory()};
   settings.events.AddMetrics(metrics_);

@@ -16,7 +16,6 @@ coppice_library(replica
     tail/upstream_list.cc
     tail/zone_plan.cc
     version/cluster_version.cc
-    ../../voter/leader/version_keeper.cc
     ../migration/url_fragments.cc
   DEPS base)
 target_link_libraries(replica PRIVATE coppice_control)
@@ -40,7 +39,6 @@ coppice_test(replica_test
     tail/overflow_test.cc
     tail/zone_plan_test.cc
     tail/zone_relay_test.cc
-    ../../voter/leader/version_keeper_test.cc
   DEPS replica
   APART)
 
@@ -57,7 +55,6 @@ coppice_library(read_lease_wire
 coppice_library(read_lease
   SOURCES
     read_lease/agent.cc
-    ../../voter/leader/authority.cc
     read_lease/footprint.cc
     read_lease/grantor.cc
     read_lease/holder.cc
@@ -65,8 +62,6 @@ coppice_library(read_lease
 
 coppice_test(read_lease_test
   SOURCES
-    ../../voter/leader/agent_test.cc
-    ../../voter/leader/authority_test.cc
     read_lease/footprint_test.cc
     read_lease/grantor_test.cc
     read_lease/holder_test.cc
@@ -74,14 +69,6 @@ coppice_test(read_lease_test
     read_lease/prefixes_test.cc
     read_lease/validity_test.cc
   DEPS read_lease mvcc_testing)
-
-coppice_library(lessor
-  SOURCES ../../voter/leader/lease_ages.cc ../../voter/leader/lessor.cc
-  DEPS mvcc base)
-
-coppice_test(lessor_test
-  SOURCES ../../voter/leader/lessor_test.cc ../../voter/leader/lessor_delay_test.cc ../../voter/leader/lessor_handover_test.cc
-  DEPS lessor mvcc_testing)
 
 # The watch path at voters and learners. watch_wire is what a proxy needs of it too.
 coppice_library(watch_wire

@@ -48,9 +48,10 @@ ARROWS = {
              "io", "load", "trace", "proto", "base"},
 }
 COMMON = set(ARROWS) - {"client", "ctl"}
-ARROWS["voter"] = ARROWS["learner"] = COMMON
+ARROWS["voter"] = COMMON
+ARROWS["learner"] = COMMON - {"raft", "wal"}
 # The proxy may use what learners and voters share, as long as no store and no raft comes with it.
-ARROWS["proxy"] = COMMON - {"raft", "wal", "state", "mvcc", "mvcc_rocksdb", "backup", "archive", "node"}
+ARROWS["proxy"] = ARROWS["learner"] - {"state", "mvcc", "mvcc_rocksdb", "backup", "archive", "node"}
 ANY = {"loadgen", "test", "bench", "fuzz"}
 
 # In the proxy, a folder includes only those after it.
@@ -65,6 +66,8 @@ PURE = [
                                     "session_revision", "watch_resume")),
     *(f"client/cache_{stem}" for stem in ("backlog", "contents", "core", "floors", "listing", "reads")),
     "proxy/grpc_proxy/resolver_lease",
+    *(f"voter/leader/{stem}" for stem in ("authority", "lease_ages", "lessor", "registry_keeper", "session_keeper",
+                                          "version_keeper")),
     "voter/stamps/", "common/archive/object", "learner/archive/recorder", "learner/archive/base_schedule",
     "proxy/routing/", "proxy/pool/backend_waits", "common/rpc/connection_admission", "voter/leader_contact",
     *(f"common/load/{stem}" for stem in ("accounting", "limiter", "sketch", "slow_log", "usage", "wait_history")),
@@ -76,7 +79,7 @@ PURE = [
 # These parts take only a data type (io::Origin, trace::SpanRef) from a header that also has impure classes.
 PURE_MAY_INCLUDE = {"proxy/requests/coalescer": ("common/io/activity.h", "common/trace/active_span.h"),
                     "proxy/requests/waiting_groups": ("common/io/activity.h", "common/io/fair_order.h")}
-PURE_MAY_INCLUDE |= {part: ("common/io/activity.h",) for part in PURE if part.startswith(("voter/attach/", "common/load/"))}
+PURE_MAY_INCLUDE |= {part: ("common/io/activity.h",) for part in PURE if part.startswith(("voter/attach/", "voter/leader/lessor", "common/load/"))}
 IMPURE = re.compile(
     r"(thread|mutex|shared_mutex|condition_variable|future|chrono|ctime|time\.h|random|fstream|"
     r"filesystem|unistd\.h|fcntl\.h|poll\.h|pthread\.h|sys/.*|netinet/.*|arpa/.*|"

@@ -82,6 +82,17 @@ class TidyTest(unittest.TestCase):
         self.plant("learner/main.cc", '#include "voter/driver.h"\n')
         self.assert_finds("arrows", "learner/main.cc", "learner must not include voter")
 
+    def test_the_learner_including_raft_or_the_log(self):
+        for header in ("voter/raft/core.h", "voter/wal/wal.h"):
+            self.plant("learner/main.cc", f'#include "{header}"\n')
+            self.assert_finds("arrows", "learner/main.cc", header)
+
+    def test_the_learner_linking_the_voters_libraries(self):
+        self.plant("voter/CMakeLists.txt", "coppice_library(leader SOURCES lessor.cc DEPS base)")
+        for library in ("raft", "leader"):
+            self.plant("learner/CMakeLists.txt", f"coppice_library(learner SOURCES a.cc DEPS {library})")
+            self.assert_finds("links", "learner/CMakeLists.txt", f"must not link {library}")
+
     def test_one_tier_including_another_in_a_test(self):
         self.plant("learner/CMakeLists.txt", "coppice_test(t SOURCES l_test.cc)")
         self.plant("learner/l_test.cc", '#include "voter/driver.h"\n')

@@ -73,11 +73,11 @@ void Driver::Appended(std::span<const EntryPtr> entries) {
 
 // A leader completes a round only after a barrier on a continuous connection.
 void Driver::RoundCompleted(Time sent_at) {
-  connections_->Witness(sent_at);
+  if (attached_) connections_->Witness(sent_at);
 }
 
-void Driver::Ask(std::vector<node::EtcdQuestion> questions) {
-  std::move(questions.begin(), questions.end(), std::back_inserter(input_.questions));
+void Driver::Ask(node::EtcdQuestion question) {
+  input_.questions.push_back(std::move(question));
   stale_ = true;
 }
 
@@ -139,7 +139,7 @@ void Driver::StepAttached(Time now, voter::RaftDriver::Output& done, node::Log::
   connections_->Take(input.replies);
   if (follower_ == nullptr) {
     for (const node::EtcdQuestion& question : input.questions) {
-      output.etcd.push_back({question.loop, question.token, /*again=*/true});
+      output.replies.emplace_back(node::EtcdAnswer{question.call, /*again=*/true});
     }
     shown_.connected = shown_.lag_us = shown_.lag_revisions = 0;
     shown_.etcd_bytes = shown_.etcd_quota_bytes = 0;
@@ -236,7 +236,7 @@ void Driver::Perform(Output effects, node::Log::Output& output) {
   for (const Round& round : effects.rounds) {
     output.rounds.emplace_back(replica::ReadGate::UpstreamAnswer{round.id, round.index});
   }
-  std::move(effects.answers.begin(), effects.answers.end(), std::back_inserter(output.etcd));
+  std::move(effects.answers.begin(), effects.answers.end(), std::back_inserter(output.replies));
   if (effects.confirm) env_.raft.Input(raft::ReadRoundRequest{*effects.confirm, false, {}, {}});
 }
 

@@ -63,11 +63,9 @@ class Driver {
   void RoundBegan(std::uint64_t id) {
     if (attached_) input_.rounds.push_back(id);
   }
-  // Takes the questions for etcd, and notes this voter's completed rounds, at whichever leader.
-  void Take(node::Log::Input& input) {
-    if (attached_ && input.round_confirmed != 0) RoundCompleted(input.round_confirmed);
-    if (!input.etcd.empty()) Ask(std::move(input.etcd));
-  }
+  // Notes this voter's completed rounds, at whichever leader.
+  void RoundCompleted(Time sent_at);
+  void Ask(node::EtcdQuestion question);
   // After each step of Raft. While attached, it takes the confirmed rounds out of `done`.
   void Step(Time now, voter::RaftDriver::Output& done, node::Log::Output& output) {
     if (HasWork() || attached_ || follower_ != nullptr || !links_.empty()) {
@@ -79,8 +77,6 @@ class Driver {
   void Stop();
 
  private:
-  void RoundCompleted(Time sent_at);
-  void Ask(std::vector<node::EtcdQuestion> questions);
   void StepAttached(Time now, voter::RaftDriver::Output& done, node::Log::Output& output);
   void StepFollower(Input input, const voter::RaftDriver::Output& done);
   void CheckReach(bool leads);

@@ -13,7 +13,7 @@
 #include "common/base/time.h"
 #include "common/base/version.h"
 #include "common/mvcc_types/attachment.h"
-#include "common/node/etcd_question.h"
+#include "common/node/core_requests.h"
 #include "voter/attach/clearance.h"
 #include "voter/attach/link.h"
 #include "voter/attach/logins.h"

@@ -4,7 +4,7 @@
 #include <cstdint>
 #include <optional>
 
-#include "common/node/etcd_question.h"
+#include "common/node/core_requests.h"
 #include "voter/attach/calls.h"
 #include "voter/attach/proposer.h"
 

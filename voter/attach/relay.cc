@@ -31,8 +31,7 @@ bool IsLogin(const node::EtcdQuestion& question) {
 }  // namespace
 
 void Answer(Context& context, const node::EtcdQuestion& question, node::EtcdAnswer answer) {
-  answer.loop = question.loop;
-  answer.token = question.token;
+  answer.call = question.call;
   context.out.answers.push_back(std::move(answer));
 }
 

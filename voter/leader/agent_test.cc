@@ -4,20 +4,24 @@
 #include <gtest/gtest.h>
 
 #include <deque>
+#include <optional>
 #include <utility>
 #include <vector>
 
 #include "common/replica/testing/leased_prefixes.h"
+#include "voter/leader/authority.h"
 
-namespace coppice::replica {
+namespace coppice::voter {
 namespace {
+
+using namespace replica;
 
 constexpr Micros kTick = 50 * kMillisecond;
 constexpr Micros kDuration = 2 * kSecond;
 
 // LeaseTree connects agents without delay: node 0 leads, node 1 relays, and the others are its
 // children. The children read prefix A. At the start, the new leader's wait is over.
-struct LeaseTree {
+struct LeaseTree final : LeaseIssuer {
   struct Node {
     explicit Node(std::size_t index) : agent(NodeId(index + 1)) {}
     LeaseAgent agent;
@@ -36,16 +40,28 @@ struct LeaseTree {
     Pass(kDuration + kSecond - static_cast<Micros>(learners) * kTick);
   }
 
+  ReadLease Create(Time at, std::size_t slot, Time confirmed_at) const override {
+    return authority->Create(at, slot, confirmed_at);
+  }
+  PrefixSet written() const override { return awaited | authority->proposing(); }
+  PrefixSet Writable() const { return now < authority->ClosedUntil() ? 0 : ~nodes[0].agent.lent(); }
+  void FollowTerm() {
+    if (leads != authority.has_value()) nodes[0].agent.SetIssuer(now, leads ? this : nullptr);
+    if (!leads) return authority.reset();
+    if (!authority) authority.emplace(now, last);
+    authority->Observe(now, {last, last, Index()}, list);
+  }
+
   // Returns whether the node sent anything.
   bool Step(std::size_t index) {
     Node& node = nodes[index];
     if (node.paused) return false;
-    node.agent.Observe(now, {index == 0 && leads, Term(1), last, last, Index()});
+    if (index == 0) FollowTerm();
     for (FromChild& from : std::exchange(node.from_below, {})) node.agent.Receive(now, from);
     for (ToHolder& message : std::exchange(node.from_above, {})) node.agent.Receive(now, message);
     LeaseAgent::Output out;
-    node.agent.Step(now, {node.reads, index == 0 ? awaited : 0, now}, out);
-    EXPECT_GT(node.agent.NextDeadline(now), now);
+    node.agent.Step(now, {node.reads, now}, out);
+    EXPECT_GT(node.agent.NextDeadline(), now);
     if (index == 0) out.up.clear();
     for (ToGrantor& up : out.up)
       nodes[index == 1 ? 0 : 1].from_below.push_back({index, up, NodeId(index + 1)});
@@ -67,20 +83,21 @@ struct LeaseTree {
   // Commits a write, and returns how long it waited.
   Micros Write(PrefixSet touches = kSlotA) {
     const Time began = now;
-    LeaseAgent& leader = nodes[0].agent;
     awaited = touches;
     Settle();
-    while ((touches & ~leader.Writable(now)) != 0 && now < began + 5 * kDuration) Pass(kTick);
+    while ((touches & ~Writable()) != 0 && now < began + 5 * kDuration) Pass(kTick);
     awaited = 0;
-    leader.authority().Proposing(now, {touches});
+    authority->Proposing(now, {touches});
     Step(0);
     for (std::size_t i = 0; i < nodes.size(); ++i) EXPECT_FALSE(touches == kSlotA && Holds(i)) << i;
-    leader.authority().Proposed(++last);
+    authority->Proposed(++last);
     Settle();
     return now - began;
   }
 
   std::deque<Node> nodes;
+  const LeasedPrefixesPtr list = ListOf();
+  std::optional<LeaseAuthority> authority;
   Time now = 10 * kSecond;
   bool leads = true;
   Index last{1};
@@ -129,13 +146,13 @@ TEST(LeaseAgent, ANewConnectionGetsARequestAtOnce) {
   EXPECT_TRUE(tree.Holds(2));
 }
 
-TEST(LeaseAgent, ANewLeaderHoldsWritesForOneDurationAndWakesThen) {
+TEST(LeaseAgent, ANewLeaderHoldsWritesForOneDuration) {
   LeaseTree tree(0);
   tree.leads = false;
   tree.Settle();
   tree.leads = true;
   tree.Settle();
-  EXPECT_EQ(tree.nodes[0].agent.NextDeadline(tree.now), tree.now + kDuration);
+  EXPECT_EQ(tree.authority->ClosedUntil(), tree.now + kDuration);
   EXPECT_EQ(tree.Write(), kDuration);
 }
 
@@ -153,11 +170,11 @@ TEST(LeaseAgent, ARelayHasDrainedOnlyOnceItsChildrenHaveReleased) {
   tree.nodes[1].agent.Drain();
   tree.Settle();
   EXPECT_FALSE(tree.nodes[1].agent.drained());
-  EXPECT_EQ(tree.nodes[0].agent.Writable(tree.now) & kSlotA, 0U);
+  EXPECT_EQ(tree.Writable() & kSlotA, 0U);
   tree.nodes[3].paused = false;
   tree.Settle();
   EXPECT_TRUE(tree.nodes[1].agent.drained());
-  EXPECT_NE(tree.nodes[0].agent.Writable(tree.now) & kSlotA, 0U);
+  EXPECT_NE(tree.Writable() & kSlotA, 0U);
 }
 
 TEST(LeaseAgent, NoWriteWaitsForAGrantThatAStoppedRelayNeverReceived) {
@@ -219,4 +236,4 @@ TEST(LeaseAgent, AReelectedLeaderDoesNotReportTheHoldersOfItsEarlierTerm) {
 }
 
 }  // namespace
-}  // namespace coppice::replica
+}  // namespace coppice::voter

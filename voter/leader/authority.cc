@@ -5,29 +5,31 @@
 
 #include "common/base/mutant.h"
 
-namespace coppice::replica {
+namespace coppice::voter {
 namespace {
+
+using replica::Footprint;
+using replica::ForEachSlot;
+using replica::SlotBit;
 
 constexpr Micros kWritesPerDuration = 8;
 
 }  // namespace
 
-void LeaseAuthority::Observe(Time now, const LogState& log, const LeasedPrefixesPtr& list) {
+void LeaseAuthority::Observe(Time now, const LogState& log,
+                             const replica::LeasedPrefixesPtr& list) {
   const auto precision = [this] { return std::pair(changing_, classified()); };
   const auto before = precision();
-  if (log.leads && (!log_.leads || log.term != log_.term)) {
-    leads_since_ = now;
-    old_leases_over_at_ = kNever;
-    Forget(log.last);
-  }
   if (list != list_) {
     list_ = list;
-    Forget(log.last);
+    unclassified_ = log.last;
+    slots_ = {};
+    ++generation_;
   }
   log_ = log;
   changing_ = log.newest_change > log.applied;
   if (precision() != before) ++generation_;
-  if (!log.leads || changing_ || old_leases_over_at_ != kNever) return;
+  if (changing_ || old_leases_over_at_ != kNever) return;
   // The entry that emptied the list was proposed only after all leases had ended.
   if (list_->ranges.empty() || COPPICE_MUTANT(kNoWaitAtNewLeader)) {
     old_leases_over_at_ = now;
@@ -36,15 +38,9 @@ void LeaseAuthority::Observe(Time now, const LogState& log, const LeasedPrefixes
   }
 }
 
-void LeaseAuthority::Forget(Index last) {
-  unclassified_ = last;
-  slots_ = {};
-  ++generation_;
-}
-
 Footprint LeaseAuthority::Classify(std::string_view payload, const mvcc::Store& store) const {
-  if (changing_) return {kEverySlot};
-  PrefixSet attaching = 0;
+  if (changing_) return {replica::kEverySlot};
+  replica::PrefixSet attaching = 0;
   ForEachSlot(list_->All(), [&](std::size_t slot) {
     if (!classified() || slots_[slot].attached > log_.applied) attaching |= SlotBit(slot);
   });
@@ -68,13 +64,13 @@ void LeaseAuthority::Proposed(Index last) {
   ForEachSlot(footprint.attaches, [&](std::size_t slot) { slots_[slot].attached = last; });
 }
 
-ReadLease LeaseAuthority::Create(Time now, std::size_t slot, Time confirmed_at) const {
+replica::ReadLease LeaseAuthority::Create(Time now, std::size_t slot, Time confirmed_at) const {
   const Index index = std::max(slots_[slot].written, unclassified_);
   const bool settled =
       !changing_ && log_.applied >= index && (proposing_.touches & SlotBit(slot)) == 0;
   const bool hot = slots_[slot].busy_until > now + list_->duration;
-  if (!log_.leads || confirmed_at == 0 || confirmed_at < leads_since_ || !settled || hot) return {};
-  return {index, Validity::Within(confirmed_at, list_->duration)};
+  if (confirmed_at == 0 || confirmed_at < leads_since_ || !settled || hot) return {};
+  return {index, replica::Validity::Within(confirmed_at, list_->duration)};
 }
 
-}  // namespace coppice::replica
+}  // namespace coppice::voter

@@ -7,8 +7,10 @@
 #include "common/mvcc/testing/harness.h"
 #include "common/replica/testing/leased_prefixes.h"
 
-namespace coppice::replica {
+namespace coppice::voter {
 namespace {
+
+using namespace replica;
 
 // At the start, this node was just elected. It has applied 9 of its 10 entries.
 class LeaseAuthorityTest : public testing::Test {
@@ -33,24 +35,20 @@ class LeaseAuthorityTest : public testing::Test {
 
   Time now_ = 10 * kSecond;
   LeasedPrefixesPtr list_ = ListOf();
-  LeaseAuthority::LogState log_{true, Term(2), Index(10), Index(9), Index()};
+  LeaseAuthority::LogState log_{Index(10), Index(9), Index()};
   mvcc::testing::Harness harness_{std::make_unique<mvcc::testing::MemoryPlace>()};
-  LeaseAuthority authority_;
+  LeaseAuthority authority_{now_, log_.last};
 };
 
 TEST_F(LeaseAuthorityTest, EachTermWaitsOneDurationAfterItsFirstCommit) {
-  for (const Term term : {Term(2), Term(4)}) {
-    log_.term = term;
-    ++log_.last;
-    now_ += 5 * kSecond;
-    Observe();
-    EXPECT_EQ(authority_.ClosedUntil(), kNever);
-    EXPECT_FALSE(Creates());
-    now_ += kSecond;
-    ApplyAll();
-    EXPECT_EQ(authority_.ClosedUntil(), now_ + list_->duration);
-    EXPECT_TRUE(Creates());
-  }
+  now_ += 5 * kSecond;
+  Observe();
+  EXPECT_EQ(authority_.ClosedUntil(), kNever);
+  EXPECT_FALSE(Creates());
+  now_ += kSecond;
+  ApplyAll();
+  EXPECT_EQ(authority_.ClosedUntil(), now_ + list_->duration);
+  EXPECT_TRUE(Creates());
 }
 
 TEST_F(LeaseAuthorityTest, TheFirstPrefixOfAClusterCausesNoWait) {
@@ -101,9 +99,6 @@ TEST_F(LeaseAuthorityTest, ALeaseStartsAtARoundOfThisLeadership) {
   ApplyAll();
   EXPECT_EQ(authority_.Create(now_, 0, now_ - 1).validity.length, 0);
   EXPECT_EQ(authority_.Create(now_ + kSecond, 0, now_).validity.from, now_);
-  log_.leads = false;
-  Observe();
-  EXPECT_FALSE(Creates());
 }
 
 TEST_F(LeaseAuthorityTest, APrefixGetsNoLeaseUntilItsLastWriteIsApplied) {
@@ -144,4 +139,4 @@ TEST_F(LeaseAuthorityTest, AHotPrefixGetsNoLeaseForAtMostOneDuration) {
 }
 
 }  // namespace
-}  // namespace coppice::replica
+}  // namespace coppice::voter

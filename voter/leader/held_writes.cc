@@ -3,14 +3,14 @@
 #include <algorithm>
 #include <string>
 
-namespace coppice::node {
+namespace coppice::voter {
 
 // Step has the arguments and the result of one call of Filter.
 struct HeldWrites::Step {
   Time now;
   Gate gate;
   const Classify& classify;
-  Log::Input& input;
+  ProposalBatch& batch;
   replica::Footprint proposed{};
 };
 
@@ -28,15 +28,15 @@ bool HeldWrites::IsDue(Gate gate) const {
 }
 
 replica::Footprint HeldWrites::Filter(Time now, Gate gate, const Classify& classify,
-                                      Log::Input& input) {
-  std::vector<Log::Input::Writes> arrived = std::exchange(input.writes, {});
-  std::vector<std::string> commands = std::exchange(input.commands, {});
-  Step step{now, gate, classify, input};
+                                      ProposalBatch& batch) {
+  std::vector<node::Log::Input::Writes> arrived = std::exchange(batch.writes, {});
+  std::vector<std::string> commands = std::exchange(batch.commands, {});
+  Step step{now, gate, classify, batch};
   unfinished_ = HasOpened(gate);
   tried_ = gate;
   if (unfinished_) Release(step);
-  for (Log::Input::Writes& writes : arrived) {
-    for (WriteIntent& intent : writes.intents) Admit({writes.loop, std::move(intent)}, step);
+  for (node::Log::Input::Writes& writes : arrived) {
+    for (node::WriteIntent& intent : writes.intents) Admit({writes.loop, std::move(intent)}, step);
   }
   for (std::string& command : commands) {
     Admit({kOwnCommand, {.payload = std::move(command), .user = UINT64_MAX}}, step);
@@ -61,7 +61,7 @@ void HeldWrites::Release(Step& step) {
     if (waits_ != nullptr) waits_->Record(step.now - write.since);
     released_bytes_ += write.intent.payload.size();
     releasing_ = true;
-    Give(std::move(write), Log::Input::Refusal::kNone, step.input);
+    Give(std::move(write), node::Log::Input::Refusal::kNone, step.batch);
   }
   unfinished_ = false;
 }
@@ -77,13 +77,14 @@ bool HeldWrites::MayPass(Write& write, Step& step) {
 }
 
 void HeldWrites::Admit(Write write, Step& step) {
-  if (MayPass(write, step)) return Give(std::move(write), Log::Input::Refusal::kNone, step.input);
+  if (MayPass(write, step))
+    return Give(std::move(write), node::Log::Input::Refusal::kNone, step.batch);
   write.since = step.now;
   write.number = ++last_number_;
   if (write.loop != kOwnCommand) notices_[write.loop].push_back(write.intent.token);
   Hold(std::move(write));
   while (std::optional<Write> evicted = writes_.Evict(kBytesMax)) {
-    Give(Forget(*std::move(evicted)), Log::Input::Refusal::kBusy, step.input);
+    Give(Forget(*std::move(evicted)), node::Log::Input::Refusal::kBusy, step.batch);
   }
 }
 
@@ -105,30 +106,28 @@ HeldWrites::Write HeldWrites::Forget(Write write) {
   return write;
 }
 
-void HeldWrites::Give(Write write, Log::Input::Refusal refusal, Log::Input& input) {
+void HeldWrites::Give(Write write, node::Log::Input::Refusal refusal, ProposalBatch& batch) {
   if (write.loop == kOwnCommand) {
-    if (refusal == Log::Input::Refusal::kNone) {
-      input.commands.push_back(std::move(write.intent.payload));
+    if (refusal == node::Log::Input::Refusal::kNone) {
+      batch.commands.push_back(std::move(write.intent.payload));
     }
     return;
   }
-  if (input.writes.empty() || input.writes.back().loop != write.loop ||
-      input.writes.back().refusal != refusal) {
-    input.writes.push_back({write.loop, {}, refusal});
+  if (batch.writes.empty() || batch.writes.back().loop != write.loop ||
+      batch.writes.back().refusal != refusal) {
+    batch.writes.push_back({write.loop, {}, refusal});
   }
-  input.writes.back().intents.push_back(std::move(write.intent));
+  batch.writes.back().intents.push_back(std::move(write.intent));
 }
 
 void HeldWrites::Progress(Index last, Index applied) {
   if (std::exchange(releasing_, false)) released_through_ = last;
-  // Another leader may have shortened the log.
-  if (applied >= std::min(released_through_, last)) released_bytes_ = 0;
+  if (applied >= released_through_) released_bytes_ = 0;
 }
 
-void HeldWrites::Refuse(Log::Input& input) {
-  for (Log::Input::Writes& writes : input.writes) writes.refusal = Log::Input::Refusal::kNotLeader;
-  input.commands.clear();
-  while (!writes_.empty()) Give(Forget(writes_.Pop()), Log::Input::Refusal::kNotLeader, input);
+void HeldWrites::Refuse(ProposalBatch& batch) {
+  while (!writes_.empty())
+    Give(Forget(writes_.Pop()), node::Log::Input::Refusal::kNotLeader, batch);
 }
 
 void HeldWrites::Withdraw(int loop, std::span<const std::uint64_t> tokens) {
@@ -138,15 +137,15 @@ void HeldWrites::Withdraw(int loop, std::span<const std::uint64_t> tokens) {
   }
 }
 
-void HeldWrites::TakeNotices(int loop, std::vector<WriteOutcome>& out) {
+void HeldWrites::TakeNotices(int loop, std::vector<node::WriteOutcome>& out) {
   const auto found = notices_.find(loop);
   if (found == notices_.end()) return;
   for (const std::uint64_t token : found->second) {
-    WriteOutcome& notice = out.emplace_back();
+    node::WriteOutcome& notice = out.emplace_back();
     notice.token = token;
-    notice.kind = WriteOutcome::Kind::kHeld;
+    notice.kind = node::WriteOutcome::Kind::kHeld;
   }
   notices_.erase(found);
 }
 
-}  // namespace coppice::node
+}  // namespace coppice::voter

@@ -6,6 +6,7 @@
 #include <functional>
 #include <map>
 #include <span>
+#include <string>
 #include <string_view>
 #include <utility>
 #include <vector>
@@ -18,7 +19,14 @@
 #include "common/node/ports.h"
 #include "common/replica/read_lease/footprint.h"
 
-namespace coppice::node {
+namespace coppice::voter {
+
+// ProposalBatch is what one Raft step is to propose.
+struct ProposalBatch {
+  std::vector<node::Log::Input::Writes> writes;  // of clients
+  std::vector<std::string> commands{};           // of the leader's own
+  std::vector<std::string> control{};            // payloads of kControl entries
+};
 
 // HeldWrites keeps the leader's writes out of the log until the read leases that they may touch
 // have ended. Other writes pass them. Each write is classified again in the step that proposes it.
@@ -44,33 +52,32 @@ class HeldWrites {
   using Classify = std::function<replica::Footprint(std::string_view payload)>;
 
   void BeginTurn() { turn_ = {}; }
-  // Takes the writes that must wait out of `input`, and adds those that need not wait any longer.
-  // Returns the footprint of what `input` proposes then.
-  replica::Footprint Filter(Time now, Gate gate, const Classify& classify, Log::Input& input);
+  // Takes the writes that must wait out of `batch`, and adds those that need not wait any longer.
+  // Returns the footprint of what `batch` proposes then.
+  replica::Footprint Filter(Time now, Gate gate, const Classify& classify, ProposalBatch& batch);
   // Called after each step of the log, which then ends with `last`.
   void Progress(Index last, Index applied);
   // Returns whether Filter may let a held write pass: in the next turn, if TurnIsOver.
   bool IsDue(Gate gate) const;
   bool TurnIsOver() const { return turn_.writes >= kTurnWrites || turn_.bytes >= kTurnBytes; }
-  // This node does not lead. Has the log refuse all writes, since it may be elected in its next
-  // step and would then propose them unchecked.
-  void Refuse(Log::Input& input);
+  // Moves all held writes to `batch`, marked as refused, at the end of the term.
+  void Refuse(ProposalBatch& batch);
   // Drops those of the loop's writes that are still held.
   void Withdraw(int loop, std::span<const std::uint64_t> tokens);
   // Appends a WriteOutcome::Kind::kHeld for each of the loop's writes that has begun to wait.
-  void TakeNotices(int loop, std::vector<WriteOutcome>& out);
+  void TakeNotices(int loop, std::vector<node::WriteOutcome>& out);
 
   bool empty() const { return writes_.empty(); }
   std::size_t size() const { return writes_.size(); }
   replica::PrefixSet awaited() const { return awaited_; }
   // Where to record how long writes were held; it outlives this.
-  void SetWaits(metrics::Histogram& waits) { waits_ = &waits; }
+  void SetWaits(metrics::Histogram* waits) { waits_ = waits; }
 
  private:
   static constexpr int kOwnCommand = -1;  // nobody waits for it, and its source repeats it
   struct Write {
     int loop = kOwnCommand;
-    WriteIntent intent;
+    node::WriteIntent intent;
     Time since = 0;
     std::uint64_t number = 0;  // in order of arrival
     replica::PrefixSet touches = 0;
@@ -91,7 +98,7 @@ class HeldWrites {
   void Admit(Write write, Step& step);
   void Hold(Write write);
   Write Forget(Write write);  // that has left `writes_`
-  static void Give(Write write, Log::Input::Refusal refusal, Log::Input& input);
+  static void Give(Write write, node::Log::Input::Refusal refusal, ProposalBatch& batch);
 
   io::FairQueue<Write> writes_;
   std::map<std::pair<int, std::uint64_t>, std::uint64_t> numbers_;  // by loop and token
@@ -108,4 +115,4 @@ class HeldWrites {
   metrics::Histogram* waits_ = nullptr;
 };
 
-}  // namespace coppice::node
+}  // namespace coppice::voter

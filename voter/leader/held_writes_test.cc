@@ -9,7 +9,7 @@
 
 #include "common/replica/testing/leased_prefixes.h"
 
-namespace coppice::node {
+namespace coppice::voter {
 namespace {
 
 using replica::kEverySlot;
@@ -19,7 +19,7 @@ using replica::kSlotB;
 // A payload that starts with "a" touches prefix A, "b" B, and "r" (a revocation) `revoked_`.
 class HeldWritesTest : public testing::Test {
  protected:
-  WriteIntent& Add(std::string payload, int loop = 0) {
+  node::WriteIntent& Add(std::string payload, int loop = 0) {
     input_.writes.push_back({loop, {}});
     input_.writes.back().intents.push_back({.token = ++token_, .payload = std::move(payload)});
     return input_.writes.back().intents.back();
@@ -27,7 +27,7 @@ class HeldWritesTest : public testing::Test {
   // Fills the queue with writes of user 1 to prefix A, spread over that many connections.
   void Flood(std::size_t connections) {
     for (std::size_t i = 0; i < HeldWrites::kWritesMax; ++i) {
-      WriteIntent& intent = Add("a1");
+      node::WriteIntent& intent = Add("a1");
       intent.user = 1;
       intent.client = 1 + i % connections;
     }
@@ -49,10 +49,10 @@ class HeldWritesTest : public testing::Test {
   // What the log gets: "PAYLOAD@LOOP" for a write, with its refusal; a command has no loop.
   std::string Take() {
     const char* const refusals[] = {" ", ":busy ", ":not-leader "};
-    const Log::Input input = std::exchange(input_, {});
+    const ProposalBatch input = std::exchange(input_, {});
     std::string text;
-    for (const Log::Input::Writes& writes : input.writes) {
-      for (const WriteIntent& intent : writes.intents) {
+    for (const node::Log::Input::Writes& writes : input.writes) {
+      for (const node::WriteIntent& intent : writes.intents) {
         text += intent.payload.substr(0, 2) + "@" + std::to_string(writes.loop) +
                 refusals[static_cast<int>(writes.refusal)];
       }
@@ -65,13 +65,13 @@ class HeldWritesTest : public testing::Test {
   std::uint64_t token_ = 0;
   replica::PrefixSet revoked_ = 0;
   replica::PrefixSet proposed_ = 0;
-  Log::Input input_;
+  ProposalBatch input_;
   metrics::Histogram waits_;
   HeldWrites held_;
 };
 
 TEST_F(HeldWritesTest, OtherWritesPassAndHeldOnesFollowInOrder) {
-  held_.SetWaits(waits_);
+  held_.SetWaits(&waits_);
   Add("a1", 1);
   Add("x1");
   Add("b1");
@@ -114,7 +114,7 @@ TEST_F(HeldWritesTest, ANewGenerationFreesAWriteThatTurnsOutToTouchNothing) {
 
 TEST_F(HeldWritesTest, AFullQueueRefusesTheConnectionThatFilledIt) {
   Flood(1);
-  WriteIntent& more = Add("a2");
+  node::WriteIntent& more = Add("a2");
   more.user = more.client = 1;
   Add("x1");
   EXPECT_EQ(Filter(0), "a2@0:busy x1@0 ");
@@ -195,27 +195,25 @@ TEST_F(HeldWritesTest, EachLoopIsToldOnceWhichOfItsWritesWait) {
   Add("x1", 1);
   Add("a1");
   const std::uint64_t token = Add("a2", 1).token;
-  std::vector<WriteOutcome> notices;
+  std::vector<node::WriteOutcome> notices;
   for (const std::uint64_t generation : {0U, 1U}) {
     Filter(0, generation);
     held_.TakeNotices(1, notices);
   }
   ASSERT_EQ(notices.size(), 1U);
   EXPECT_EQ(notices[0].token, token);
-  EXPECT_EQ(notices[0].kind, WriteOutcome::Kind::kHeld);
+  EXPECT_EQ(notices[0].kind, node::WriteOutcome::Kind::kHeld);
 }
 
-TEST_F(HeldWritesTest, ANodeThatDoesNotLeadRefusesHeldAndNewWrites) {
+TEST_F(HeldWritesTest, TheEndOfATermRefusesHeldWritesAndDropsHeldCommands) {
   Add("a1", 1);
   input_.commands = {"a2"};
   EXPECT_EQ(Filter(0), "");
-  Add("x1");
-  input_.commands = {"x2"};
   held_.Refuse(input_);
-  EXPECT_EQ(Take(), "x1@0:not-leader a1@1:not-leader ");
+  EXPECT_EQ(Take(), "a1@1:not-leader ");
   EXPECT_TRUE(held_.empty());
   EXPECT_EQ(held_.awaited(), 0U);
 }
 
 }  // namespace
-}  // namespace coppice::node
+}  // namespace coppice::voter

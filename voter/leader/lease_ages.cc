@@ -1,21 +1,35 @@
 #include "voter/leader/lease_ages.h"
 
-namespace coppice::replica {
+#include <utility>
 
-void LeaseAges::Applied(const mvcc::LeaseChange& change) {
-  const mvcc::Lease& lease = change.lease;
-  if (change.kind == mvcc::LeaseChange::Kind::kRevoked) {
-    records_.erase(lease.id);
-    return;
+namespace coppice::voter {
+
+void LeaseAges::Step(Time now, Time confirmed_at, Term term, Micros round_trip) {
+  round_trip_ = round_trip;
+  Advance(now);
+  confirmed_at_ = confirmed_at;
+  if (std::exchange(term_, term) != term) term_began_ = clock_;
+}
+
+void LeaseAges::Applied(Time now, std::span<const mvcc::LeaseChange> changes) {
+  Advance(now);
+  for (const auto& [kind, lease] : changes) {
+    if (kind == mvcc::LeaseChange::Kind::kRevoked) {
+      records_.erase(lease.id);
+      continue;
+    }
+    Record& record = records_[lease.id];
+    record.applied = clock_;
+    record.expires = lease.remaining == 0
+                         ? kNever
+                         : std::min(record.expires, clock_ + lease.remaining * kSecond);
   }
-  Record& record = records_[lease.id];
-  record.applied = clock_;
-  record.expires =
-      lease.remaining == 0 ? kNever : std::min(record.expires, clock_ + lease.remaining * kSecond);
 }
 
 void LeaseAges::Reset() {
-  *this = LeaseAges();
+  clock_ = term_began_ = 0;
+  advanced_at_ = kNever;
+  records_.clear();
 }
 
 std::optional<Micros> LeaseAges::Age(const mvcc::Lease& lease) const {
@@ -33,4 +47,4 @@ Micros LeaseAges::Remaining(const mvcc::Lease& lease) const {
   return std::clamp<Micros>(expires - clock_, 0, logged);
 }
 
-}  // namespace coppice::replica
+}  // namespace coppice::voter

@@ -7,7 +7,7 @@
 #include "common/base/rng.h"
 #include "common/mvcc/leases.h"
 
-namespace coppice::replica {
+namespace coppice::voter {
 namespace {
 
 using Kind = Lessor::Answer::Kind;
@@ -50,26 +50,21 @@ Time CheckpointAfter(Time now, std::int64_t remaining, std::int64_t ttl) {
 
 }  // namespace
 
-// --- Leading.
-
-void Lessor::BeginToLead(Time now) {
-  leads_ = true;
-  since_ = now;
-  loading_ = true;
-  load_at_ = 0;
+Lessor::Lessor(Time now, const mvcc::Store& store, LeaseAges& ages, Micros election_timeout)
+    : store_(store),
+      election_timeout_(election_timeout),
+      since_(now),
+      ages_(ages),
+      previous_term_lasted_(ages.TermAge()),
+      early_at_(now + election_timeout) {  // renewals that waited for the election come first
   store_.Visit(
       [this](const mvcc::ReadView& view) { inherits_leases_ = mvcc::LeaseCount(view) > 0; });
-  previous_term_lasted_ = ages_.TermAge();
-  early_at_ = now + election_timeout_;  // renewals that waited for the election come first
 }
 
 void Lessor::StepDown(Output& out) {
-  leads_ = loading_ = waits_for_round_ = false;
   while (!awaited_.empty()) AnswerWaiting(0, *awaited_.begin(), Kind::kAskAgain, out);
-  due_ = ended_ = early_ = DueQueue();
-  revoking_ = 0;
-  checkpoints_.items.clear();
-  next_ = kNever;
+  if (!COPPICE_MUTANT(kRevokeByOldDeadline)) return;
+  for (const Held& held : held_) ages_.old_deadlines[held.granted] = held.deadline;
 }
 
 // From when on a deadline counts. The leader before this one may have answered a renewal for an
@@ -98,21 +93,20 @@ Lessor::Slot Lessor::Load(Time now, const mvcc::Lease& lease) {
   }
   const Slot slot = at->second;
   Held& held = held_[slot];
-  if (!added && Leading(held) && held.granted == lease.granted) return slot;
+  if (!added && held.granted == lease.granted) return slot;
   // A view can show the next lease with this ID before the last one's revocation is reported.
-  if (!added && Leading(held) && held.proposed == Proposed::kRevocation) --revoking_;
+  if (!added && held.proposed == Proposed::kRevocation) --revoking_;
   due_.Remove(slot);
   ended_.Remove(slot);
   early_.Remove(slot);
   Micros left = ages_.Remaining(lease);
   if (COPPICE_MUTANT(kElectionEndsLeases)) left /= 2;
-  const bool known = !added && held.granted == lease.granted;
   held.id = lease.id;
   held.granted = lease.granted;
-  held.led_since = since_;
   held.ttl = lease.ttl;
-  if (!COPPICE_MUTANT(kRevokeByOldDeadline) || !known) {
-    held.deadline = From(now) + left;
+  held.deadline = From(now) + left;
+  if (COPPICE_MUTANT(kRevokeByOldDeadline) && ages_.old_deadlines.contains(lease.granted)) {
+    held.deadline = ages_.old_deadlines[lease.granted];
   }
   held.checkpoint_at = CheckpointAfter(now, SecondsUp(left), lease.ttl);
   held.booked = false;
@@ -126,7 +120,7 @@ Lessor::Slot Lessor::Load(Time now, const mvcc::Lease& lease) {
 
 std::optional<Lessor::Slot> Lessor::Find(Time now, std::int64_t id) {
   const auto at = slots_.find(id);
-  if (at != slots_.end() && Leading(held_[at->second])) return at->second;
+  if (at != slots_.end()) return at->second;
   mvcc::Lease lease;
   bool found = false;
   store_.Visit([&](const mvcc::ReadView& view) { found = mvcc::FindLease(view, id, lease); });
@@ -145,11 +139,9 @@ void Lessor::Forget(Slot slot) {
 // --- What the store has taken.
 
 void Lessor::Applied(Time now, std::span<const mvcc::LeaseChange> changes, Output& out) {
-  AdvanceAges(now);
   for (const mvcc::LeaseChange& change : changes) {
-    if (round_interval_ != 0) ages_.Applied(change);
     if (change.kind == mvcc::LeaseChange::Kind::kGranted) {
-      if (leads_) Load(now, change.lease);
+      Load(now, change.lease);
       continue;
     }
     const auto at = slots_.find(change.lease.id);
@@ -157,12 +149,12 @@ void Lessor::Applied(Time now, std::span<const mvcc::LeaseChange> changes, Outpu
     const Slot slot = at->second;
     Held& held = held_[slot];
     if (change.kind == mvcc::LeaseChange::Kind::kRevoked) {
-      if (leads_ && Leading(held) && held.proposed == Proposed::kRevocation) --revoking_;
+      if (held.proposed == Proposed::kRevocation) --revoking_;
       AnswerWaiting(now, slot, Kind::kGone, out);
       Forget(slot);
-    } else if (leads_ && Leading(held) && change.lease.remaining == 0) {
+    } else if (change.lease.remaining == 0) {
       Cleared(now, slot, out);
-    } else if (leads_ && Leading(held)) {
+    } else {
       held.checkpoint = true;
       held.clears -= std::exchange(held.stale_clears, 0);  // those were lost
     }
@@ -211,7 +203,7 @@ void Lessor::AnswerWaiting(Time now, Slot slot, Answer::Kind kind, Output& out) 
   const Held& lease = held_[slot];
   const std::int64_t remaining = kind == Kind::kLives ? Told(lease.deadline - now, lease.ttl) : 0;
   for (const Question& question : std::exchange(held_[slot].waiting, {})) {
-    out.answers.push_back({question.loop, question.token, kind, lease.ttl, remaining});
+    out.answers.push_back({question.call, kind, lease.ttl, remaining});
   }
 }
 
@@ -222,13 +214,13 @@ bool Lessor::Confirms(Time now, Time confirmed_at) const {
 
 void Lessor::Take(Time now, const Question& question, Output& out) {
   const bool confirmed = question.confirmed_at >= since_;
-  if (!leads_ || (!confirmed && !COPPICE_MUTANT(kRenewWithoutQuorum))) {
-    out.answers.push_back({question.loop, question.token, Kind::kAskAgain});
+  if (!confirmed && !COPPICE_MUTANT(kRenewWithoutQuorum)) {
+    out.answers.push_back({question.call, Kind::kAskAgain});
     return;
   }
   const std::optional<Slot> slot = Find(now, question.id);
   if (!slot) {
-    out.answers.push_back({question.loop, question.token, Kind::kGone});
+    out.answers.push_back({question.call, Kind::kGone});
     return;
   }
   Held& lease = held_[*slot];
@@ -251,8 +243,7 @@ void Lessor::Take(Time now, const Question& question, Output& out) {
     AnswerWaiting(now, *slot, late == 0 ? Kind::kLives : Kind::kAskAgain, out);
   }
   const std::int64_t remaining = Told(lease.deadline - now, lease.ttl) - late;
-  out.answers.push_back({question.loop, question.token,
-                         remaining > 0 ? Kind::kLives : Kind::kAskAgain,
+  out.answers.push_back({question.call, remaining > 0 ? Kind::kLives : Kind::kAskAgain,
                          question.renew ? remaining : lease.ttl, remaining});
 }
 
@@ -263,23 +254,13 @@ void Lessor::Take(Time now, const Question& question, Output& out) {
 // it.
 void Lessor::NoteRound(Time now, Time confirmed_at) {
   const Time before = std::exchange(confirmed_at_, confirmed_at);
-  if (round_interval_ == 0 || now - std::max(before, since_) <= RoundGapMax()) return;
+  if (now - std::max(before, since_) <= ages_.RoundGapMax()) return;
   stalled_at_ = before;
   grace_until_ = now + election_timeout_;
 }
 
-void Lessor::AdvanceAges(Time now) {
-  if (round_interval_ != 0) ages_.Advance(now, confirmed_at_ + RoundGapMax());
-}
-
-void Lessor::Step(Time now, bool leads, Time confirmed_at, Output& out) {
-  AdvanceAges(now);
-  if (leads_ && !leads) StepDown(out);
-  if (!leads_ && leads) BeginToLead(now);
-  ages_.SetTerm(applied_term_);
+void Lessor::Step(Time now, Time confirmed_at, Output& out) {
   NoteRound(now, confirmed_at);
-  for (const Question& question : std::exchange(asked_, {})) Take(now, question, out);
-  if (!leads_) return;
   // An earlier leader's renewal may not be applied yet, and a checkpoint would then undo it.
   const bool caught_up = confirmed_at >= since_;
   // Until then, the store can also be ahead of ages_.
@@ -302,10 +283,6 @@ void Lessor::Step(Time now, bool leads, Time confirmed_at, Output& out) {
   if (waits_for_round_) next_ = std::min(next_, now + kConfirmedAgain);
 }
 
-Time Lessor::NextDeadline() const {
-  return asked_.empty() ? next_ : 0;
-}
-
 // `slot` is in neither queue.
 void Lessor::LookAt(Time now, Slot slot, Output& out) {
   Held& lease = held_[slot];
@@ -313,7 +290,7 @@ void Lessor::LookAt(Time now, Slot slot, Output& out) {
     // For the first time, or because it may have been lost.
     std::erase_if(lease.waiting, [now](const Question& asked) { return asked.deadline <= now; });
     if (lease.waiting.empty()) awaited_.erase(slot);
-    due_.Add(slot, now + std::max(kProposeAgain, 4 * round_trip_));
+    due_.Add(slot, now + std::max(kProposeAgain, 4 * ages_.round_trip()));
     if (lease.proposed == Proposed::kRevocation) {
       out.commands.push_back(mvcc::EncodeCommand(mvcc::LeaseRevokeOp{lease.id, lease.granted}));
     } else {
@@ -344,8 +321,8 @@ void Lessor::Checkpoint(Time now, Slot slot) {
 // The leases that have gone longest without an entry come first, so that each gets its turn.
 void Lessor::PlanEarlyCheckpoint(Time now, Slot slot, const mvcc::Lease& lease) {
   const Micros ttl = lease.ttl * kSecond;
-  const bool had_time = previous_term_lasted_ > ttl / 2 + kCheckpointEvery + RoundGapMax();
-  if (round_interval_ == 0 || had_time) return;
+  const bool had_time = previous_term_lasted_ > ttl / 2 + kCheckpointEvery + ages_.RoundGapMax();
+  if (had_time) return;
   const std::optional<Micros> age = ages_.Age(lease);
   if (lease.remaining != 0) {
     // A restart erases a voter's countdown, so its progress is logged too, and soon if this voter
@@ -372,8 +349,8 @@ void Lessor::CheckpointEarly(Time now) {
 }
 
 void Lessor::RevokeEnded(Time now, Time confirmed_at, Output& out) {
-  const std::size_t window =
-      std::clamp(static_cast<std::size_t>(round_trip_ / kRevokeEvery), kRevokingMin, kRevokingMax);
+  const std::size_t window = std::clamp(static_cast<std::size_t>(ages_.round_trip() / kRevokeEvery),
+                                        kRevokingMin, kRevokingMax);
   while (revoking_ < window) {
     const std::optional<Slot> slot = ended_.TakeDue(confirmed_at);
     if (!slot) break;
@@ -412,4 +389,4 @@ void Lessor::ProposeCheckpoints(Output& out) {
   }
 }
 
-}  // namespace coppice::replica
+}  // namespace coppice::voter

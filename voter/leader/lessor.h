@@ -14,9 +14,10 @@
 #include "common/base/ids.h"
 #include "common/base/time.h"
 #include "common/mvcc/store.h"
+#include "common/node/core_requests.h"
 #include "voter/leader/lease_ages.h"
 
-namespace coppice::replica {
+namespace coppice::voter {
 
 // Lessor knows until when each lease lives, at the leader. It renews leases, says how much time
 // they have left, and has those revoked that have ended. The log has only what must outlive the
@@ -36,64 +37,36 @@ namespace coppice::replica {
 // - after a stall of this leader, queued renewals get an election timeout to be served;
 // - nobody hears that a lease is gone before it is.
 //
-// Pure; thread: the core loop's. It runs on every voter, and has output only at the leader.
+// Pure; thread: the core loop's. It exists for one term.
 class Lessor {
  public:
-  struct Question {
-    int loop = 0;             // the io loop that asks, and
-    std::uint64_t token = 0;  // its name for the question
-    std::int64_t id = 0;      // of the lease
-    bool renew = false;       // else: how much time does it have?
-    // A quorum has confirmed who leads in a read round that began then, and what had been committed
-    // by then is applied here.
-    Time confirmed_at = 0;
-    Time deadline = kNever;  // nobody waits for the answer any more
-  };
-  struct Answer {
-    enum class Kind : std::uint8_t {
-      kLives,
-      kGone,      // or never was
-      kAskAgain,  // whoever leads, after another round
-    };
-    int loop = 0;
-    std::uint64_t token = 0;
-    Kind kind = Kind::kAskAgain;
-    std::int64_t ttl = 0;        // seconds, here and below; of a lease that lives
-    std::int64_t remaining = 0;  // at least 1
-  };
+  using Question = node::LeaseQuestion;
+  using Answer = node::LeaseAnswer;
   struct Output {
     std::vector<std::string> commands;  // to be proposed; one that is lost comes again
     std::vector<Answer> answers;
   };
 
-  // `round_interval`: the longest time between two ReadIndex rounds of a working leader; 0:
-  // unknown, as on learners, which keep no LeaseAges.
-  Lessor(const mvcc::Store& store, Micros election_timeout, Micros round_interval = 0)
-      : store_(store), election_timeout_(election_timeout), round_interval_(round_interval) {}
+  // `ages` must be stepped, and be given the applied changes, before this is.
+  Lessor(Time now, const mvcc::Store& store, LeaseAges& ages, Micros election_timeout);
 
-  // For the next step.
-  void Ask(std::span<const Question> questions) {
-    asked_.insert(asked_.end(), questions.begin(), questions.end());
-  }
-  // The network's round trip to a quorum, which a proposal takes at least; 0: unknown.
-  void SetRoundTrip(Micros round_trip) { round_trip_ = round_trip; }
-  // The term of the last applied entry.
-  void SetAppliedTerm(Term term) { applied_term_ = term; }
-  void SnapshotInstalled() { ages_.Reset(); }
+  // A Step must follow, to propose what the question needs.
+  void Take(Time now, const Question& question, Output& out);
   // The store has taken these.
   void Applied(Time now, std::span<const mvcc::LeaseChange> changes, Output& out);
-  // `leads`: this node does. `confirmed_at`: as in Question, of the newest round.
-  void Step(Time now, bool leads, Time confirmed_at, Output& out);
-  Time NextDeadline() const;
+  // `confirmed_at`: as in Question, of the newest round.
+  void Step(Time now, Time confirmed_at, Output& out);
+  // Tells those who wait to ask the next leader. No call may follow.
+  void StepDown(Output& out);
+  Time NextDeadline() const { return next_; }
   // A lease is revoked, or a new leader writes its first checkpoint, after the next read round.
-  bool WaitsForRound() const { return leads_ && waits_for_round_; }
+  bool WaitsForRound() const { return waits_for_round_; }
 
  private:
   enum class Proposed : std::uint8_t { kNothing, kRevocation, kRenewal };
   struct Held {
     std::int64_t id = 0;
     Index granted;
-    Time led_since = 0;  // a deadline is good for one leadership
     std::int64_t ttl = 0;
     Time deadline = 0;
     Time checkpoint_at = 0;   // if it is not renewed before
@@ -108,19 +81,14 @@ class Lessor {
   };
   using Slot = std::uint32_t;
 
-  void BeginToLead(Time now);
-  bool Leading(const Held& lease) const { return lease.led_since == since_; }
-  void StepDown(Output& out);
   void LoadSome(Time now);
   Slot Load(Time now, const mvcc::Lease& lease);
   std::optional<Slot> Find(Time now, std::int64_t id);
   void Forget(Slot slot);
 
   void Cleared(Time now, Slot slot, Output& out);
-  void AdvanceAges(Time now);
   void NoteRound(Time now, Time confirmed_at);
   bool Confirms(Time now, Time confirmed_at) const;
-  void Take(Time now, const Question& question, Output& out);
   void Renew(Time now, Slot slot);
   void Wait(Slot slot, const Question& question);
   void AnswerWaiting(Time now, Slot slot, Answer::Kind kind, Output& out);
@@ -132,18 +100,14 @@ class Lessor {
   Time BookCheckpoint(Time now);
   void ProposeCheckpoints(Output& out);
   Time From(Time now) const;
-  Micros RoundGapMax() const { return round_interval_ + round_trip_ + election_timeout_ / 4; }
 
   const mvcc::Store& store_;
   const Micros election_timeout_;
-  const Micros round_interval_;
-  Micros round_trip_ = 0;
-  Time stalled_at_ = 0;   // leases that became due since then are left alone...
-  Time grace_until_ = 0;  // ...until this time
-  bool leads_ = false;
-  Time since_ = 0;         // of this leadership
+  Time stalled_at_ = 0;    // leases that became due since then are left alone...
+  Time grace_until_ = 0;   // ...until this time
+  const Time since_;       // of this leadership
   Time confirmed_at_ = 0;  // of the newest round
-  bool loading_ = false;   // some leases were not looked at yet in this leadership
+  bool loading_ = true;    // some leases were not looked at yet in this leadership
   bool inherits_leases_ = false;
   std::int64_t load_at_ = 0;  // the id to go on with
 
@@ -159,14 +123,12 @@ class Lessor {
   bool waits_for_round_ = false;
   Time next_ = kNever;
 
-  LeaseAges ages_;
-  Term applied_term_;
-  Micros previous_term_lasted_ = 0;  // as far as this voter saw it
-  DueQueue early_;                   // inherited leases, until they are renewed or checkpointed
-  Time early_at_ = 0;                // of the next batch of them
+  LeaseAges& ages_;
+  const Micros previous_term_lasted_;  // as far as this voter saw it
+  DueQueue early_;                     // inherited leases, until they are renewed or checkpointed
+  Time early_at_;                      // of the next batch of them
 
-  std::vector<Question> asked_;
   mvcc::LeaseCheckpointOp checkpoints_;
 };
 
-}  // namespace coppice::replica
+}  // namespace coppice::voter

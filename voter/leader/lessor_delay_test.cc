@@ -12,9 +12,9 @@
 #include "common/base/rng.h"
 #include "common/mvcc/leases.h"
 #include "common/mvcc/testing/harness.h"
-#include "voter/leader/lessor.h"
+#include "voter/leader/testing/lease_voter.h"
 
-namespace coppice::replica {
+namespace coppice::voter {
 namespace {
 
 // One lease. `log_` has the entries that are proposed and not applied.
@@ -65,7 +65,7 @@ class SlowLog {
     log_.resize(kept);
     inherited_ = kept;
     now_ += kMillisecond;
-    lessor_ = std::make_unique<Lessor>(store_.store(), kTimeout);
+    lessor_ = std::make_unique<LeaseVoter>(store_.store(), kTimeout);
     Step();
   }
   // How long the lease would last under a leader that starts from what is applied; 0: it is gone.
@@ -95,7 +95,7 @@ class SlowLog {
   }
 
   mvcc::testing::Harness store_{std::make_unique<mvcc::testing::MemoryPlace>()};
-  std::unique_ptr<Lessor> lessor_ = std::make_unique<Lessor>(store_.store(), kTimeout);
+  std::unique_ptr<LeaseVoter> lessor_ = std::make_unique<LeaseVoter>(store_.store(), kTimeout);
   Lessor::Output out_;
   Time now_ = 100 * kSecond;
   Time confirmed_at_ = 0;
@@ -200,4 +200,4 @@ TEST(LessorSchedules, NoneShortensAConfirmedTtl) {
 }
 
 }  // namespace
-}  // namespace coppice::replica
+}  // namespace coppice::voter

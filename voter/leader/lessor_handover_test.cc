@@ -11,9 +11,9 @@
 
 #include "common/base/rng.h"
 #include "common/mvcc/testing/harness.h"
-#include "voter/leader/lessor.h"
+#include "voter/leader/testing/lease_voter.h"
 
-namespace coppice::replica {
+namespace coppice::voter {
 namespace {
 
 // Fails the test if a lease is revoked before the time that its client was promised.
@@ -28,7 +28,7 @@ class LessorHandover : public ::testing::Test {
   }
 
   void Restart(std::size_t voter) {
-    lessors_[voter] = std::make_unique<Lessor>(store_.store(), kSecond, kSecond);
+    lessors_[voter] = std::make_unique<LeaseVoter>(store_.store(), kSecond, kSecond);
   }
   void Elect(std::size_t voter) {
     leader_ = voter;
@@ -49,7 +49,7 @@ class LessorHandover : public ::testing::Test {
     renew_ticks_ = ttl * kSecond / 3 / kTick;
   }
   void Renew(std::int64_t id) {
-    const Lessor::Question question{.token = static_cast<std::uint64_t>(id),
+    const Lessor::Question question{.call = {0, static_cast<std::uint64_t>(id)},
                                     .id = id,
                                     .renew = true,
                                     .confirmed_at = now_ + kTick};
@@ -62,7 +62,7 @@ class LessorHandover : public ::testing::Test {
     }
   }
 
-  std::array<std::unique_ptr<Lessor>, kNobody> lessors_;
+  std::array<std::unique_ptr<LeaseVoter>, kNobody> lessors_;
   std::size_t leader_ = 0;
   std::size_t skips_entries_ = kNobody;
   std::map<std::int64_t, Micros> late_;  // of the revoked leases
@@ -83,7 +83,7 @@ class LessorHandover : public ::testing::Test {
     }
     for (const Lessor::Answer& answer : std::exchange(out_.answers, {})) {
       if (answer.kind != Lessor::Answer::Kind::kLives) continue;
-      promised_[static_cast<std::int64_t>(answer.token)] = now_ + answer.ttl * kSecond;
+      promised_[static_cast<std::int64_t>(answer.call.token)] = now_ + answer.ttl * kSecond;
     }
   }
   void Apply(mvcc::Command command) {
@@ -202,4 +202,4 @@ TEST_F(LessorHandover, ASnapshotMayHideARenewalBetweenTwoCheckpoints) {
 }
 
 }  // namespace
-}  // namespace coppice::replica
+}  // namespace coppice::voter

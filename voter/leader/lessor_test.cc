@@ -9,8 +9,9 @@
 
 #include "common/mvcc/leases.h"
 #include "common/mvcc/testing/harness.h"
+#include "voter/leader/testing/lease_voter.h"
 
-namespace coppice::replica {
+namespace coppice::voter {
 namespace {
 
 using mvcc::testing::Harness;
@@ -52,7 +53,7 @@ class LessorTest : public ::testing::Test {
   }
 
   void Ask(std::int64_t id, bool renew) {
-    const Lessor::Question question{.token = kToken,
+    const Lessor::Question question{.call = {0, kToken},
                                     .id = id,
                                     .renew = renew,
                                     .confirmed_at = confirmed_at_,
@@ -62,7 +63,7 @@ class LessorTest : public ::testing::Test {
   }
   // The answer to the one question that is out.
   Lessor::Answer Answer() {
-    if (out_.answers.size() != 1) return {.token = out_.answers.size()};
+    if (out_.answers.size() != 1) return {.call = {0, out_.answers.size()}};
     return std::exchange(out_.answers, {}).front();
   }
   Kind Renew(std::int64_t id) {
@@ -77,7 +78,7 @@ class LessorTest : public ::testing::Test {
   }
 
   Harness store_{std::make_unique<mvcc::testing::MemoryPlace>()};
-  Lessor lessor_{store_.store(), kElection, kSecond};
+  LeaseVoter lessor_{store_.store(), kElection, kSecond};
   Lessor::Output out_;
   Time now_ = 100 * kSecond;
   bool leads_ = true;
@@ -272,7 +273,6 @@ TEST_F(LessorTest, WhoWaitsAtALeaderThatStepsDownIsToAskAgain) {
   leads_ = false;
   Step();
   EXPECT_EQ(Answer().kind, Kind::kAskAgain);
-  EXPECT_EQ(Renew(1), Kind::kAskAgain);
 }
 
 // Found by the simulator (seed 1847): no lease ended after that.
@@ -339,4 +339,4 @@ TEST_F(LessorTest, TheRevocationsInFlightGrowWithTheRoundTripUpToALimit) {
 }
 
 }  // namespace
-}  // namespace coppice::replica
+}  // namespace coppice::voter

@@ -5,8 +5,12 @@
 
 #include "common/base/control_entry.h"
 
-namespace coppice::replica {
+namespace coppice::voter {
 namespace {
+
+using replica::ClusterVersion;
+using replica::NodeVersion;
+using replica::VersionDelta;
 
 constexpr Micros kRecordPause = 100 * kMillisecond;  // nodes that join together share an entry
 constexpr Micros kRecordRetry = kSecond;             // a full proposal queue drops the entry
@@ -15,8 +19,8 @@ constexpr std::size_t kReportsMax = 65536;
 
 }  // namespace
 
-void VersionKeeper::Received(Time now, const RenewBundle& bundle) {
-  for (const Renewal& renewal : bundle.renewals) {
+void VersionKeeper::Received(Time now, const replica::RenewBundle& bundle) {
+  for (const replica::Renewal& renewal : bundle.renewals) {
     const NodeVersion node{renewal.version, renewal.unverified};
     const auto known = reports_.find(renewal.id);
     if (known == reports_.end() && reports_.size() >= kReportsMax) {
@@ -59,14 +63,15 @@ Time VersionKeeper::NextDeadline() const {
 void VersionKeeper::MarkAll(const ClusterVersion& applied, Members members) {
   marked_.insert(self_);
   for (const auto& [id, version] : applied.nodes) marked_.insert(id);
-  for (const Registration& member : members) marked_.insert(member.id);
+  for (const replica::Registration& member : members) marked_.insert(member.id);
 }
 
 std::optional<NodeVersion> VersionKeeper::Wanted(NodeId id, const ClusterVersion& applied,
                                                  Members members) const {
   if (id == self_) return NodeVersion{kOwnVersion};
-  const auto member = std::partition_point(
-      members.begin(), members.end(), [id](const Registration& other) { return other.id < id; });
+  const auto member =
+      std::partition_point(members.begin(), members.end(),
+                           [id](const replica::Registration& other) { return other.id < id; });
   if (member == members.end() || member->id != id) return std::nullopt;
   const auto report = reports_.find(id);
   return report == reports_.end() ? applied.Find(id).value_or(NodeVersion()) : report->second.node;
@@ -142,4 +147,4 @@ std::optional<std::string> VersionKeeper::Step(Time now, const ClusterVersion& a
   return payload;
 }
 
-}  // namespace coppice::replica
+}  // namespace coppice::voter

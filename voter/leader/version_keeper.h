@@ -14,7 +14,7 @@
 #include "common/replica/registry/registration.h"
 #include "common/replica/version/cluster_version.h"
 
-namespace coppice::replica {
+namespace coppice::voter {
 
 // VersionKeeper keeps the ClusterVersion record up to date for one leader's term. It learns each
 // node's version from registry renewals, and compares only the nodes that have changed.
@@ -25,11 +25,11 @@ namespace coppice::replica {
 // Pure. Thread: the core loop's.
 class VersionKeeper {
  public:
-  using Members = std::span<const Registration>;  // sorted by ID
+  using Members = std::span<const replica::Registration>;  // sorted by ID
 
   VersionKeeper(NodeId self, Term term) : self_(self), term_(term) {}
 
-  void Received(Time now, const RenewBundle& bundle);
+  void Received(Time now, const replica::RenewBundle& bundle);
   // Holds the cluster at `target` until a voter runs that version. 0 cancels.
   void SetDowngrade(MinorVersion target);
   // A kControl entry has been applied.
@@ -43,23 +43,24 @@ class VersionKeeper {
 
   // Returns the payload of a kControl entry to propose if the record is out of date. `applied` must
   // include every entry of earlier terms.
-  std::optional<std::string> Step(Time now, const ClusterVersion& applied, Members members);
+  std::optional<std::string> Step(Time now, const replica::ClusterVersion& applied,
+                                  Members members);
   Time NextDeadline() const;
-
-  Term term() const { return term_; }
 
  private:
   struct Report {
-    NodeVersion node;
+    replica::NodeVersion node;
     Time at = 0;
   };
-  void MarkAll(const ClusterVersion& applied, Members members);
-  std::optional<NodeVersion> Wanted(NodeId id, const ClusterVersion& applied,
-                                    Members members) const;
-  VersionDelta Compare(Time now, const ClusterVersion& applied, Members members);
+  void MarkAll(const replica::ClusterVersion& applied, Members members);
+  std::optional<replica::NodeVersion> Wanted(NodeId id, const replica::ClusterVersion& applied,
+                                             Members members) const;
+  replica::VersionDelta Compare(Time now, const replica::ClusterVersion& applied, Members members);
   void ExpireReport(Time now, NodeId id);
-  bool NeedsComplete(const ClusterVersion& applied, const VersionDelta& delta) const;
-  ClusterVersion Complete(ClusterVersion record, const VersionDelta& delta, Members members);
+  bool NeedsComplete(const replica::ClusterVersion& applied,
+                     const replica::VersionDelta& delta) const;
+  replica::ClusterVersion Complete(replica::ClusterVersion record,
+                                   const replica::VersionDelta& delta, Members members);
 
   NodeId self_;
   Term term_;
@@ -76,4 +77,4 @@ class VersionKeeper {
   Time due_ = 0;
 };
 
-}  // namespace coppice::replica
+}  // namespace coppice::voter

@@ -7,8 +7,10 @@
 #include "common/replica/registry/registry_renewer.h"
 #include "common/replica/replica_wire.h"
 
-namespace coppice::replica {
+namespace coppice::voter {
 namespace {
+
+using namespace replica;
 
 // The keeper of voter v1, in a cluster with v2, l3 and p4.
 class VersionKeeperTest : public testing::Test {
@@ -245,4 +247,4 @@ TEST(VersionDelta, HasFixedBytesThatLeaveTheRegistryUnchanged) {
 }
 
 }  // namespace
-}  // namespace coppice::replica
+}  // namespace coppice::voter

@@ -15,40 +15,27 @@ constexpr Micros kRetry = 10 * kMillisecond;
 
 }  // namespace
 
-void MemberChanges::AddMetrics(metrics::Registry& registry) {
-  replacements_ = &registry.AddCounter("coppice_member_replacements_total",
-                                       "Members that this voter, as leader, replaced for --rejoin");
-}
-
 void MemberChanges::Ask(node::MemberQuestion question) {
-  asked_.push_back(std::move(question));
-  if (asked_.size() <= kAskedMax) return;
-  const node::MemberQuestion last = std::move(asked_.back());
-  asked_.pop_back();
-  node::MemberAnswer& answer = answers_.emplace_back();
-  answer.loop = last.loop;
-  answer.token = last.token;
-  answer.status = api::ToStatus(api::EtcdError::kRequestTooManyRequests);
+  if (asked_.size() < kAskedMax) return asked_.push_back(std::move(question));
+  answers_.push_back({question.call, api::ToStatus(api::EtcdError::kRequestTooManyRequests)});
 }
 
 void MemberChanges::Ask(replica::MemberVotes votes) {
-  node::MemberQuestion& question = asked_.emplace_back();
-  question.loop = kNobody;
-  question.change = votes;
+  asked_.push_back({.call = {kNobody}, .change = votes});
 }
 
-std::vector<node::MemberAnswer> MemberChanges::Take() {
-  std::erase_if(answers_, [](const node::MemberAnswer& answer) { return answer.loop == kNobody; });
-  return std::exchange(answers_, {});
+void MemberChanges::TakeAnswers(std::vector<node::CoreReply>& replies) {
+  for (node::MemberAnswer& answer : answers_) {
+    if (answer.call.loop != kNobody) replies.emplace_back(std::move(answer));
+  }
+  answers_.clear();
 }
 
 // Of the first that was asked, which is over.
 node::MemberAnswer& MemberChanges::Answer() {
-  node::MemberAnswer& answer = answers_.emplace_back();
-  answer.loop = asked_.front().loop;
-  answer.token = asked_.front().token;
+  answers_.push_back({asked_.front().call});
   asked_.pop_front();
-  return answer;
+  return answers_.back();
 }
 
 std::optional<raft::ChangeConfig> MemberChanges::Next(const replica::Membership& members,

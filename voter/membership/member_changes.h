@@ -22,8 +22,7 @@ class MemberChanges {
   // A token for raft::ChangeConfig that no other proposal has.
   static constexpr std::uint64_t kToken = UINT64_MAX - 1;
 
-  // Has `registry` count replacements, for as long as this lives.
-  void AddMetrics(metrics::Registry& registry);
+  explicit MemberChanges(metrics::Counter* replacements) : replacements_(replacements) {}
 
   void Ask(node::MemberQuestion question);
   // Of the leader's own: nobody is told.
@@ -44,8 +43,7 @@ class MemberChanges {
   void LostLead();
   Time NextDeadline() const { return asked_.empty() || under_way_ ? kNever : retry_at_; }
 
-  std::vector<node::MemberAnswer> Take();
-  bool HasAnswers() const { return !answers_.empty(); }
+  void TakeAnswers(std::vector<node::CoreReply>& replies);
   bool idle() const { return asked_.empty(); }
 
  private:
@@ -62,7 +60,7 @@ class MemberChanges {
   std::optional<UnderWay> under_way_;
   Time retry_at_ = 0;
   std::vector<node::MemberAnswer> answers_;
-  metrics::Counter* replacements_ = nullptr;  // after AddMetrics
+  metrics::Counter* const replacements_;  // may be null
 };
 
 }  // namespace coppice::voter

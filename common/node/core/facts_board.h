@@ -43,8 +43,9 @@ class FactsBoard {
   FactsPtr Latest() const;
   std::string join_progress() const;
   std::uint64_t commit() const { return commit_.load(std::memory_order_relaxed); }
-  std::uint64_t leader_commit() const {
-    return std::max(commit(), round_index_.load(std::memory_order_relaxed));
+  CommitIndexes commit_indexes() const {
+    const Index local(commit());
+    return {local, std::max(local, Index(round_index_.load(std::memory_order_relaxed)))};
   }
 
  private:

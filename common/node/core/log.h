@@ -39,20 +39,18 @@ class Log {
       std::vector<WriteIntent> intents;
       Refusal refusal = Refusal::kNone;  // if set, the log refuses these writes
     };
-    std::vector<Writes> writes;                        // only where this node leads
-    std::vector<std::string> registry;                 // payloads of kControl entries; as above
-    std::vector<std::string> commands;                 // of this node's own; as above
-    std::optional<NodeId> move_leader;                 // as above
-    std::vector<MemberQuestion> members;               // as above
-    std::vector<EtcdQuestion> etcd;                    // as above
-    std::vector<replica::ReadGate::SendRound> rounds;  // read rounds to be confirmed
-    replica::RenewBundle renewals;                     // on their way to the leader
-    std::vector<replica::ToGrantor> read_leases;       // for the upstream
-    Time round_confirmed = 0;       // when the newest such round had left; 0: none
-    bool registry_changed = false;  // since the last step
-    bool stuck = false;             // the store cannot take what is committed
-    bool failing = false;           // and not only because it stalls (Applier::failing)
-    bool wants_reopen = false;      // the node must close and open again to load a snapshot
+    std::vector<Writes> writes;  // only where this node leads
+    std::vector<std::pair<int, std::vector<std::uint64_t>>> withdrawn;  // CorePort::Withdraw
+    std::vector<CoreRequest> requests;                                  // those for the leader
+    std::vector<replica::ReadGate::SendRound> rounds;           // read rounds to be confirmed
+    replica::RenewBundle renewals;                              // on their way to the leader
+    std::vector<replica::ToGrantor> read_leases;                // for the upstream
+    std::vector<replica::RegistryChangesPtr> registry_changes;  // since the last step
+    bool first_of_turn = false;
+    Time round_confirmed = 0;   // when the newest such round had left; 0: none
+    bool stuck = false;         // the store cannot take what is committed
+    bool failing = false;       // and not only because it stalls (Applier::failing)
+    bool wants_reopen = false;  // the node must close and open again to load a snapshot
     Lag lag;
     LagVerdict verdict;
   };
@@ -62,8 +60,7 @@ class Log {
     std::vector<replica::ReadGate::Input> rounds;   // what became of read rounds
     std::optional<replica::ReadRoundReply> answer;  // the newest that another node has given
     std::vector<replica::TailSource::Input> tail;   // what subscribers are to know
-    std::vector<MemberAnswer> members;
-    std::vector<EtcdAnswer> etcd;
+    std::vector<CoreReply> replies;
     std::vector<replica::ToHolder> read_leases;  // from the upstream, in order
     bool way_changed = false;                    // signs of life go another way from now on
     // The entries that this node needs next are gone everywhere: it needs the state as of this one,
@@ -75,6 +72,10 @@ class Log {
 
   // Works on `input`, and on what has arrived since the last step. Appends to `output`.
   virtual void Step(Time now, Input input, Output& output) = 0;
+  // Follows each Step, once the store has had its committed entries. Appends to `output`.
+  virtual void AfterApply(Time /*now*/, Output& /*output*/) {}
+  // Whether this node leads and waits for ReadIndex rounds, so that it should start them often.
+  virtual bool NeedsRounds() const { return false; }
   // There is more to do in this turn.
   virtual bool HasWork() const = 0;
   virtual Time NextDeadline() const = 0;

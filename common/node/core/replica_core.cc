@@ -5,9 +5,7 @@
 #include <algorithm>
 #include <iterator>
 #include <memory>
-#include <string>
 
-#include "common/auth/simple_token.h"
 #include "common/base/check.h"
 #include "common/base/log.h"
 #include "common/base/mutant.h"
@@ -40,9 +38,6 @@ ReplicaCore::ReplicaCore(process::Runtime& runtime, mvcc::Store& store, const Op
       tail_(turns_, options.tail, options.tracing),
       read_leases_(options.self, runtime.io_count(), machine_, tail_),
       enrollment_(machine_.registry()),
-      lessor_(store, options.gate.election_timeout, options.refresh_alone),
-      sessions_({options.cluster_id, options.token_ttl,
-                 [&runtime] { return runtime.host().RandomBytes(auth::kTokenKeyBytes); }}),
       board_(machine_.registry()),
       status_(options_, {machine_, applier_, gate_, enrollment_, read_leases_}, board_,
               runtime.host()) {}
@@ -68,7 +63,6 @@ void ReplicaCore::Start() {
   tail_.Add(TailSource::Restarted{applied(), applied_term()});
   to_gate_.emplace_back(ReadGate::Applied{applied()});
   enrollment_.WayChanged(turns_.loop().now(), *log_);
-  to_log_.registry_changed = true;
   turns_.Now();
 }
 
@@ -114,37 +108,25 @@ void ReplicaCore::Propose(int loop, std::vector<WriteIntent> intents) {
 }
 
 void ReplicaCore::Withdraw(int loop, std::vector<std::uint64_t> tokens) {
-  OnCore(loop, [this, loop, tokens = std::move(tokens)] {
-    read_leases_.held().Withdraw(loop, tokens);
+  OnCore(loop, [this, loop, tokens = std::move(tokens)]() mutable {
+    to_log_.withdrawn.emplace_back(loop, std::move(tokens));
     turns_.Now();
   });
 }
 
-void ReplicaCore::Renewals(int loop, replica::RenewBundle bundle) {
-  OnCore(loop, [this, bundle = std::move(bundle)] {
-    enrollment_.Received(turns_.loop().now(), bundle);
+void ReplicaCore::Submit(int loop, std::vector<CoreRequest> requests) {
+  OnCore(loop, [this, requests = std::move(requests)]() mutable {
+    for (CoreRequest& request : requests) Take(turns_.loop().now(), std::move(request));
     turns_.Now();
   });
 }
 
-void ReplicaCore::AskLessor(std::vector<replica::Lessor::Question> questions) {
-  const int loop = questions.front().loop;
-  OnCore(loop, [this, questions = std::move(questions)] {
-    lessor_.Ask(questions);
-    turns_.Now();
-  });
-}
-
-void ReplicaCore::AskEtcd(std::vector<EtcdQuestion> questions) {
-  const int loop = questions.front().loop;
-  OnCore(loop, [this, questions = std::move(questions)]() mutable {
-    std::move(questions.begin(), questions.end(), std::back_inserter(to_log_.etcd));
-    turns_.Now();
-  });
-}
-
-void ReplicaCore::SessionsUsed(std::vector<std::uint64_t> sessions) {
-  turns_.loop().Post([this, sessions = std::move(sessions)] { sessions_.Used(sessions); });
+void ReplicaCore::Take(Time now, CoreRequest request) {
+  if (auto* job = std::get_if<DefragmentStore>(&request)) return upkeep_.Take(*job);
+  if (auto* job = std::get_if<AwaitErased>(&request)) return upkeep_.Take(*job);
+  const auto* const bundle = std::get_if<replica::RenewBundle>(&request);
+  if (bundle != nullptr && !log_->standing().leads) return enrollment_.Received(now, *bundle);
+  to_log_.requests.push_back(std::move(request));
 }
 
 void ReplicaCore::ReadLeaseWanted() {
@@ -165,35 +147,6 @@ void ReplicaCore::WantEvents(int loop, bool wanted) {
   });
 }
 
-void ReplicaCore::MoveLeader(NodeId to) {
-  turns_.loop().Post([this, to] {
-    to_log_.move_leader = to;
-    turns_.Now();
-  });
-}
-
-void ReplicaCore::ChangeMembers(MemberQuestion question) {
-  turns_.loop().Post([this, question = std::move(question)]() mutable {
-    to_log_.members.push_back(std::move(question));
-    turns_.Now();
-  });
-}
-
-void ReplicaCore::SetDowngrade(MinorVersion target) {
-  turns_.loop().Post([this, target] {
-    enrollment_.SetDowngrade(target);
-    turns_.Now();
-  });
-}
-
-void ReplicaCore::Defragment() {
-  turns_.loop().Post([this] { upkeep_.Defragment(); });
-}
-
-void ReplicaCore::AwaitErased() {
-  turns_.loop().Post([this] { upkeep_.AwaitErased(); });
-}
-
 // --- A turn.
 
 void ReplicaCore::OnTurn(Time now) {
@@ -207,12 +160,13 @@ void ReplicaCore::OnTurn(Time now) {
     StepLog(now);
     Apply(now);
     StepGate(now);
-    read_leases_.Step(now, *log_, LeaseProgress());
+    log_->AfterApply(now, from_log_);
+    read_leases_.Step(now, LeaseProgress());
   } while (HasWork());
   const bool installs = StepCatchUp(now);
   tail_.Step(now, *log_);
   waits_.Observe(now, *log_, applier_, gate_);
-  Reply();
+  Reply(now);
   TellFacts(now);
   caches_.Step(now, *log_);
   if (status_.had_round()) applier_.LowerFloor();
@@ -231,7 +185,8 @@ void ReplicaCore::TakeArrived(Time now) {
   TailServer::Arrived arrived = tail_.BeginTurn();
   std::move(arrived.rounds.begin(), arrived.rounds.end(), std::back_inserter(to_gate_));
   if (arrived.applied != Index(0)) status_.meter().Reported(now, arrived.applied);
-  for (const replica::RenewBundle& bundle : arrived.renewals) enrollment_.Received(now, bundle);
+  for (replica::RenewBundle& bundle : arrived.renewals) Take(now, std::move(bundle));
+  to_log_.first_of_turn = true;
   read_leases_.BeginTurn(now, std::move(arrived.read_leases));
 }
 
@@ -267,7 +222,6 @@ void ReplicaCore::TakeState(Time now) {
   board_.SetMembership(machine_.membership());
   admission_.Applied(index, machine_.rules().get());
   read_leases_.FollowList();
-  lessor_.SnapshotInstalled();
   applier_.Restart(index, term);
   if (keeps_log) {
     log_->SkippedTo(index);
@@ -277,7 +231,6 @@ void ReplicaCore::TakeState(Time now) {
   }
   to_gate_.emplace_back(ReadGate::Applied{index});
   TellRegistry(std::make_shared<const replica::RegistryChanges>(registry().Contents()));
-  to_log_.registry_changed = true;
   status_.SnapshotInstalled();
   TellFacts(now);  // before the view, as some reads are answered from both
   store().Visit([this](const mvcc::ReadView& view) { published_ = view.revision; });
@@ -288,21 +241,19 @@ void ReplicaCore::TakeState(Time now) {
 // Steps bring more to do at once, such as an entry that is durable now.
 bool ReplicaCore::HasWork() const {
   // A learner chooses its upstream by these.
-  const bool news = options_.learner && (to_log_.round_confirmed != 0 || to_log_.registry_changed);
+  const bool news =
+      options_.learner && (to_log_.round_confirmed != 0 || !to_log_.registry_changes.empty());
   return log_->HasWork() || !to_log_.rounds.empty() || news || read_leases_.HasWork();
 }
 
 void ReplicaCore::StepLog(Time now) {
   enrollment_.Step(now, *log_, to_log_);
-  enrollment_.StepVersion(now, board_.facts(), published_term_, lineage_, to_log_);
-  StepLessor(now);
-  StepSessions(now);
   status_.TellLag(log_->standing(), to_log_);
   to_log_.wants_reopen = snapshots_.wants_reopen();
-  read_leases_.BeforeLog(now, *log_, LeaseProgress(), to_log_);
+  read_leases_.BeforeLog(to_log_);
   log_->Step(now, std::exchange(to_log_, {}), from_log_);
   applier_.KeepMemoryLimit(log_->standing().keeps_memory_limit);
-  read_leases_.AfterLog(now, *log_, from_log_);
+  read_leases_.AfterLog(now, from_log_);
   if (std::exchange(from_log_.way_changed, false)) {
     enrollment_.WayChanged(now, *log_);
     status_.StateChanged();
@@ -313,22 +264,6 @@ void ReplicaCore::StepLog(Time now) {
   from_log_.rounds.clear();
   for (TailSource::Input& input : from_log_.tail) tail_.Add(std::move(input));
   from_log_.tail.clear();
-}
-
-void ReplicaCore::StepLessor(Time now) {
-  const Log::Standing standing = log_->standing();
-  lessor_.SetRoundTrip(standing.round_trip);
-  lessor_.SetAppliedTerm(published_term_);
-  lessor_.Step(now, standing.leads, gate_.fresh_as_of(), from_lessor_);
-  for (std::string& each : from_lessor_.commands) to_log_.commands.push_back(std::move(each));
-  from_lessor_.commands.clear();
-}
-
-void ReplicaCore::StepSessions(Time now) {
-  const auto change = sessions_.Step(now, log_->standing().leads, *machine_.rules());
-  if (!change) return;
-  to_log_.commands.push_back(
-      mvcc::EncodeCommand(auth::EncodeChange(*change), {mvcc::Actor::Kind::kCluster}));
 }
 
 void ReplicaCore::Apply(Time now) {
@@ -353,13 +288,7 @@ void ReplicaCore::Apply(Time now) {
 void ReplicaCore::Publish(Time now, Applier::Applied& batch) {
   admission_.Applied(applied(), machine_.rules().get());
   log_->Applied(batch.entries, batch.out);
-  lessor_.Applied(now, batch.out.leases, from_lessor_);
-  StepSessions(now);
-  enrollment_.Applied(*batch.entries.back(), batch.registry);
-  if (batch.registry != nullptr) {
-    to_log_.registry_changed = true;
-    TellRegistry(batch.registry);
-  }
+  if (batch.registry != nullptr) TellRegistry(batch.registry);
   const bool members_changed = board_.facts().membership != machine_.membership();
   if (members_changed) board_.SetMembership(machine_.membership());
   read_leases_.FollowList();
@@ -367,7 +296,6 @@ void ReplicaCore::Publish(Time now, Applier::Applied& batch) {
   if (batch.registry != nullptr || batch.out.alarms_changed || members_changed ||
       batch.out.attachment_changed || board_.facts().version != machine_.version() ||
       board_.facts().read_leases != read_leases_.board()) {
-    enrollment_.StateChanged();
     status_.StateChanged();
     TellFacts(now);  // before the view, as some reads are answered from both
   }
@@ -399,7 +327,7 @@ void ReplicaCore::TellView(int loop, std::vector<mvcc::EventBatchPtr> events) {
 }
 
 void ReplicaCore::StepGate(Time now) {
-  const bool often = tail_.learners() > 0 || lessor_.WaitsForRound() || read_leases_.NeedsRounds();
+  const bool often = tail_.learners() > 0 || log_->NeedsRounds() || read_leases_.NeedsRounds();
   const Micros refresh = often ? kRefresh : options_.refresh_alone;
   if (options_.refresh_alone != 0 && std::exchange(refresh_, refresh) != refresh) {
     to_gate_.emplace_back(ReadGate::SetRefresh{refresh});
@@ -430,6 +358,8 @@ void ReplicaCore::StepGate(Time now) {
 }
 
 void ReplicaCore::TellRegistry(const replica::RegistryChangesPtr& changes) {
+  enrollment_.RegistryChanged();
+  to_log_.registry_changes.push_back(changes);
   for (int loop = 0; loop < static_cast<int>(ios_.size()); ++loop) {
     OnIo(loop, [changes](IoPort& io) { io.RegistryChanged(changes); });
   }
@@ -437,10 +367,7 @@ void ReplicaCore::TellRegistry(const replica::RegistryChangesPtr& changes) {
 
 void ReplicaCore::TellFacts(Time now) {
   status_.StepJoin(now, *log_, catch_up_);
-  const std::uint64_t registry_version = board_.facts().registry_version;
   if (status_.Update(now, *log_, catch_up_ != nullptr && catch_up_->needed())) SendFacts();
-  // Facts::members may follow the registry with a delay.
-  if (board_.facts().registry_version != registry_version) enrollment_.StateChanged();
 }
 
 void ReplicaCore::SendFacts() {
@@ -449,48 +376,32 @@ void ReplicaCore::SendFacts() {
   }
 }
 
-void ReplicaCore::Reply() {
-  const std::optional<Status> defragmented = upkeep_.TakeDefragmented();
-  const bool erased = upkeep_.TakeErased();
-  const std::vector<replica::Lessor::Answer> leases = std::exchange(from_lessor_.answers, {});
-  for (MemberAnswer& answer : std::exchange(from_log_.members, {})) {
-    const int loop = answer.loop;
-    OnIo(loop, [answer = std::move(answer)](IoPort& io) { io.MembersChanged(answer); });
+void ReplicaCore::Reply(Time now) {
+  if (board_.facts().defragmentations != upkeep_.defragmentations()) {
+    // Before the replies, so that the client's next Status shows the new size on every loop.
+    Facts next = board_.facts();
+    next.defragmentations = upkeep_.defragmentations();
+    if (board_.Set(std::move(next), now)) SendFacts();
   }
+  upkeep_.TakeReplies(from_log_.replies);
   for (int loop = 0; loop < static_cast<int>(ios_.size()); ++loop) {
-    // Before the outcomes: it is no answer to a compaction among them.
-    if (erased) OnIo(loop, [](IoPort& io) { io.Erased(); });
-    std::vector<WriteOutcome> outcomes = log_->TakeOutcomes(loop);
-    read_leases_.held().TakeNotices(loop, outcomes);
-    if (!outcomes.empty()) {
+    if (std::vector<WriteOutcome> outcomes = log_->TakeOutcomes(loop); !outcomes.empty()) {
       OnIo(loop, [outcomes = std::move(outcomes)](IoPort& io) mutable {
         io.WritesDone(std::move(outcomes));
       });
     }
-    std::vector<replica::Lessor::Answer> own;
-    std::copy_if(leases.begin(), leases.end(), std::back_inserter(own),
-                 [loop](const auto& answer) { return answer.loop == loop; });
-    if (!own.empty()) {
-      OnIo(loop, [own = std::move(own)](IoPort& io) { io.LeasesAnswered(own); });
+    std::vector<CoreReply> own;
+    for (CoreReply& reply : from_log_.replies) {
+      if (CallOf(reply).loop == loop) own.push_back(std::move(reply));
     }
-    std::vector<EtcdAnswer> passed;
-    for (EtcdAnswer& answer : from_log_.etcd) {
-      if (answer.loop == loop) passed.push_back(std::move(answer));
-    }
-    if (!passed.empty()) {
-      OnIo(loop, [passed = std::move(passed)](IoPort& io) { io.EtcdAnswered(passed); });
-    }
-    if (defragmented) {
-      OnIo(loop, [status = *defragmented](IoPort& io) { io.Defragmented(status); });
-    }
+    if (!own.empty()) OnIo(loop, [own = std::move(own)](IoPort& io) { io.Complete(own); });
   }
-  from_log_.etcd.clear();
+  from_log_.replies.clear();
 }
 
 Time ReplicaCore::NextDeadline() const {
   Time next = std::min({log_->NextDeadline(), applier_.NextDeadline(), gate_.NextDeadline(),
-                        tail_.NextDeadline(), enrollment_.NextDeadline(published_term_),
-                        lessor_.NextDeadline(), sessions_.NextDeadline(), upkeep_.NextDeadline()});
+                        tail_.NextDeadline(), enrollment_.NextDeadline(), upkeep_.NextDeadline()});
   if (catch_up_ != nullptr) next = std::min(next, catch_up_->NextDeadline());
   return std::min(
       {next, status_.NextDeadline(), caches_.NextDeadline(), read_leases_.NextDeadline()});

@@ -27,22 +27,21 @@
 #include "common/process/runtime.h"
 #include "common/replica/read/read_gate.h"
 #include "common/state/machine.h"
-#include "voter/leader/session_keeper.h"
 
 namespace coppice::node {
+
+class EventFeed;
 
 // ReplicaCore does what a voter or learner does only once: it takes committed entries from the log,
 // applies them, and tells the io loops. Each turn goes the same way: what has
 // arrived, the log, committed entries, the state, results, the read gate, replies. Its parts keep
 // what arrives until the turn takes it, and return what they have done; none calls back. Thread:
 // the core loop's; what CorePort declares, any io loop's.
-// Invariant: writes reach the log only through ReadLeases::BeforeLog, which may hold them back.
 class ReplicaCore final : public CorePort, private io::TurnTask {
  public:
   struct Options : StatusPublisher::Options {
     // A voter without learners that follow it keeps itself this fresh; 0: as any.
     Micros refresh_alone = 0;
-    Micros token_ttl = 300 * kSecond;
     replica::TailSourceConfig tail;
     Applier::Options apply;
     StoreUpkeep::Options upkeep;
@@ -77,21 +76,11 @@ class ReplicaCore final : public CorePort, private io::TurnTask {
   void ReadsWait(int loop, int slot, Micros paused, Micros slack) override;
   void Propose(int loop, std::vector<WriteIntent> intents) override;
   void Withdraw(int loop, std::vector<std::uint64_t> tokens) override;
-  void MoveLeader(NodeId to) override;
-  void ChangeMembers(MemberQuestion question) override;
-  void SetDowngrade(MinorVersion target) override;
-  void Defragment() override;
-  void AwaitErased() override;
+  void Submit(int loop, std::vector<CoreRequest> requests) override;
   void WantEvents(int loop, bool wanted) override;
-  std::shared_ptr<EventFeed> event_feed() override { return feed_; }
-  void AskLessor(std::vector<replica::Lessor::Question> questions) override;
-  void AskEtcd(std::vector<EtcdQuestion> questions) override;
-  void SessionsUsed(std::vector<std::uint64_t> sessions) override;
-  Index commit() const override { return Index(board_.commit()); }
-  Index leader_commit() const override { return Index(board_.leader_commit()); }
+  CommitIndexes commit() const override { return board_.commit_indexes(); }
   void ReadLeaseWanted() override;
   void ForwardingDown(int loop, Time since) override;
-  void Renewals(int loop, replica::RenewBundle bundle) override;
 
   Log& log() { return *log_; }
   io::Turns& turns() { return turns_; }  // for the log's parts
@@ -107,24 +96,26 @@ class ReplicaCore final : public CorePort, private io::TurnTask {
   const replica::ReadGate& gate() const { return gate_; }
   Index applied() const { return applier_.applied(); }
   Term applied_term() const { return applier_.applied_term(); }
+  Term published_term() const { return published_term_; }
+  ReadLeases::Progress LeaseProgress() const { return {applied(), gate_.fresh_as_of()}; }
+  // Where the loops take their events. Null in the one-loop form: they come with ViewPublished.
+  const std::shared_ptr<EventFeed>& event_feed() const { return feed_; }
   const Applier& applier() const { return applier_; }
   const LagVerdict& lag_verdict() const { return status_.verdict(); }
 
  private:
   void OnTurn(Time now) override;
+  void Take(Time now, CoreRequest request);
   void TakeArrived(Time now);
   bool StepCatchUp(Time now);
   void TakeState(Time now);
   bool HasWork() const;
   void StepLog(Time now);
-  void StepLessor(Time now);
-  void StepSessions(Time now);
   void Apply(Time now);
   void Publish(Time now, Applier::Applied& batch);
   void TellAudience(const std::vector<mvcc::EventBatchPtr>& events, bool loaded);
   void TellView(int loop, std::vector<mvcc::EventBatchPtr> events);
   void StepGate(Time now);
-  ReadLeases::Progress LeaseProgress() const { return {applied(), gate_.fresh_as_of()}; }
   template <typename F>
   void TimeApply(Index committed, F apply) {
     if (committed == applied()) return apply();
@@ -138,7 +129,7 @@ class ReplicaCore final : public CorePort, private io::TurnTask {
     note(WaitStage::kNone);
   }
   void TellRegistry(const replica::RegistryChangesPtr& changes);
-  void Reply();
+  void Reply(Time now);
   void TellFacts(Time now);
   void SendFacts();
   Time NextDeadline() const;
@@ -166,8 +157,6 @@ class ReplicaCore final : public CorePort, private io::TurnTask {
   TailServer tail_;
   ReadLeases read_leases_;
   Enrollment enrollment_;
-  replica::Lessor lessor_;
-  auth::SessionKeeper sessions_;
   FactsBoard board_;
   StatusPublisher status_;
   PeerAdmission admission_{options_.peers};
@@ -181,7 +170,6 @@ class ReplicaCore final : public CorePort, private io::TurnTask {
   Log::Output from_log_;
   std::vector<Applier::Applied> applied_;
   std::vector<replica::ReadGate::Input> to_gate_;
-  replica::Lessor::Output from_lessor_;
   Term published_term_;  // of the last entry that the facts reflect
   Micros refresh_ = 0;   // as the read gate was told last
 };

@@ -103,12 +103,12 @@ TEST_F(ReplicaCoreTest, RowsAreErasedAfterACompactionWithoutWaitingForOtherWork)
 }
 
 TEST_F(ReplicaCoreTest, WhoWaitsForACompactionsRowsHearsWhenTheyAreGone) {
-  Turn([&] { core_->AwaitErased(); });
+  Turn([&] { core_->Submit(0, {AwaitErased{{0, NoIo::kErase}}}); });
   Pass(kSecond);
   EXPECT_EQ(io_.erased, 1) << "nothing is to be erased";
   for (int i = 0; i < 5'000; ++i) Commit(1);
   CommitCompaction(5'001);
-  Turn([&] { core_->AwaitErased(); });
+  Turn([&] { core_->Submit(0, {AwaitErased{{0, NoIo::kErase}}}); });
   EXPECT_GT(Rows(), 1);
   EXPECT_EQ(io_.erased, 1);
   Pass(50 * kMillisecond);
@@ -119,7 +119,7 @@ TEST_F(ReplicaCoreTest, WhoWaitsForACompactionsRowsHearsWhenTheyAreGone) {
 TEST_F(ReplicaCoreTest, ACompactionThatAClientWaitsForIsNotPaced) {
   for (int i = 0; i < 5'000; ++i) Commit(1);
   CommitCompaction(5'001);
-  Turn([&] { core_->AwaitErased(); });
+  Turn([&] { core_->Submit(0, {AwaitErased{{0, NoIo::kErase}}}); });
   Pass(10 * kMillisecond);  // less than ErasePace's first pause
   EXPECT_EQ(io_.erased, 1);
 }
@@ -417,13 +417,14 @@ TEST_F(ReplicaCoreTest, DefragmentWaitsUntilTheCompactedRowsAreErased) {
   Commit(100);
   mvcc::ViewPtr reader = store_->Pin(0);
   CommitCompaction(101);
-  core_->Defragment();
+  Turn([&] { core_->Submit(0, {DefragmentStore{}}); });
   Pass(3 * kSecond);
   EXPECT_EQ(io_.defragmented, 0);
   reader = nullptr;
   Pass(3 * kSecond);
   EXPECT_EQ(Rows(), 1);
   EXPECT_EQ(io_.defragmented, 1);
+  EXPECT_EQ(core_->board().facts().defragmentations, 1U);
 }
 
 }  // namespace

@@ -41,15 +41,21 @@ StoreUpkeep::StoreUpkeep(io::Turns& turns, process::Host& host, mvcc::Store& sto
       last_flush_(turns.loop().now()),
       interval_(DrawInterval()) {}
 
-void StoreUpkeep::Defragment() {
+void StoreUpkeep::Take(DefragmentStore request) {
+  defragmenting_.push_back(request.call);
   defragment_ = true;
   store_.Visit([this](const mvcc::ReadView& view) { defragment_after_ = view.compact_revision; });
   turns_.Now();
 }
 
-void StoreUpkeep::AwaitErased() {
-  erasing_awaited_ = true;
+void StoreUpkeep::Take(AwaitErased request) {
+  erasing_.push_back(request.call);
   turns_.Now();
+}
+
+void StoreUpkeep::TakeReplies(std::vector<CoreReply>& replies) {
+  for (Completion& completion : completed_) replies.emplace_back(std::move(completion));
+  completed_.clear();
 }
 
 void StoreUpkeep::ReleaseMemory() {
@@ -74,9 +80,8 @@ void StoreUpkeep::Step(Time now, Index applied, bool lent) {
     // Unlike Now, this lets the loop serve its connections first.
     if (pending.values || pending.rows) turns_.At(now);
   }
-  if (erasing_awaited_ && store_.upkeep().Erased()) {
-    erasing_awaited_ = false;
-    erased_ = true;
+  if (!erasing_.empty() && store_.upkeep().Erased()) {
+    for (const CallId call : std::exchange(erasing_, {})) completed_.push_back({call});
     turns_.Now();
   }
   const bool defragment =
@@ -94,7 +99,7 @@ bool StoreUpkeep::SetUrgency(Time now) {
     level = pressure_.Step(options_.memory.Current(), store_.Memory().demand());
     urgent = hurry_ || !store_.MemoryShortage().empty();
   }
-  const bool unpaced = urgent || erasing_awaited_ || defragment_;
+  const bool unpaced = urgent || !erasing_.empty() || defragment_;
   const Micros delay = unpaced ? CompactionHasher::kAwaitedDelayMax : CompactionHasher::kDelayMax;
   hasher_.Step(now, level.skips_hash ? 0 : delay);
   writer_.SetUnpaced(unpaced);
@@ -103,7 +108,7 @@ bool StoreUpkeep::SetUrgency(Time now) {
 }
 
 Time StoreUpkeep::NextDeadline() const {
-  const bool polls = !lent_ && (erasing_awaited_ || (defragment_ && !flushing_));
+  const bool polls = !lent_ && (!erasing_.empty() || (defragment_ && !flushing_));
   const Time check = turns_.loop().now() + (polls ? kAwaitedCheck : kFlushCheck);
   return lent_ ? check : std::min(check, writer_.NextDeadline());
 }
@@ -153,7 +158,12 @@ void StoreUpkeep::RunFlush(bool defragment) {
 void StoreUpkeep::Flushed(const Status& status, const std::optional<Status>& defragmented) {
   flushing_ = false;
   // One result answers all requests, so it has to be that of a run which began after the last.
-  if (defragmented && !defragment_) defragmented_ = defragmented;
+  if (defragmented && !defragment_) {
+    ++defragmentations_;
+    for (const CallId call : std::exchange(defragmenting_, {})) {
+      completed_.push_back({call, *defragmented});
+    }
+  }
   if (defragmented || defragment_) turns_.Now();
   const bool logged = std::exchange(flush_failed_, !status.ok());
   if (status.ok() || logged) return;

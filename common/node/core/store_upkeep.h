@@ -9,6 +9,7 @@
 #include "common/mvcc/store.h"
 #include "common/node/core/compaction_hasher.h"
 #include "common/node/core/writer_upkeep.h"
+#include "common/node/core_requests.h"
 #include "common/process/host.h"
 
 namespace coppice::node {
@@ -28,10 +29,9 @@ class StoreUpkeep {
   StoreUpkeep(io::Turns& turns, process::Host& host, mvcc::Store& store, const Options& options);
 
   // Erases what compactions have released so far, then gives the store's unused space back.
-  // TakeDefragmented says how that ended.
-  void Defragment();
-  // Erases without pauses. TakeErased is true once after nothing is left to erase.
-  void AwaitErased();
+  void Take(DefragmentStore request);
+  // Erases without pauses, until nothing is left to erase.
+  void Take(AwaitErased request);
   // Releases the engine's caches and write buffers, for a node that is idle. The store must not be
   // lent.
   void ReleaseMemory();
@@ -45,8 +45,9 @@ class StoreUpkeep {
   void Hurry(bool hurry) { hurry_ = hurry; }
   void set_flush_bytes(std::size_t bytes) { options_.flush_bytes = bytes; }
   Time NextDeadline() const;
-  std::optional<Status> TakeDefragmented() { return std::exchange(defragmented_, std::nullopt); }
-  bool TakeErased() { return std::exchange(erased_, false); }
+  // Appends the replies to completed requests.
+  void TakeReplies(std::vector<CoreReply>& replies);
+  std::uint64_t defragmentations() const { return defragmentations_; }  // that have ended
   // Ends the thread.
   void Stop();
 
@@ -66,8 +67,9 @@ class StoreUpkeep {
   WriterUpkeep writer_;
   ErasePressure pressure_;
   bool lent_ = false;  // as of the last Step; who has it says when it is back
-  bool erasing_awaited_ = false;
-  bool erased_ = false;
+  std::vector<CallId> erasing_;
+  std::vector<CallId> defragmenting_;
+  std::vector<Completion> completed_;
   bool hurry_ = false;
   unsigned evictions_ = 0;  // consecutive steps that left values to evict
   Time last_flush_ = 0;
@@ -78,7 +80,7 @@ class StoreUpkeep {
   bool flush_wanted_ = false;      // by ReleaseMemory
   bool defragment_ = false;        // asked for, not begun
   Revision defragment_after_ = 0;  // the compaction whose rows it waits for
-  std::optional<Status> defragmented_;
+  std::uint64_t defragmentations_ = 0;
   std::unique_ptr<process::Host::Background> flusher_;
 };
 

@@ -141,7 +141,7 @@ TEST_F(WritePipelineTest, ACompactionIsErasedAlthoughThePipelineNeverEmpties) {
   for (int i = 0; i < 10; ++i) {
     Commit(4);
     RunOne();
-    if (i == 1) core_->AwaitErased();
+    if (i == 1) core_->Submit(0, {AwaitErased{{0, NoIo::kErase}}});
     ASSERT_TRUE(core_->applier().lent());
   }
   EXPECT_EQ(io_.erased, 1);

@@ -1,9 +1,7 @@
 #include "common/node/read_lease/read_leases.h"
 
-#include <algorithm>
 #include <bit>
 #include <optional>
-#include <string_view>
 #include <utility>
 
 namespace coppice::node {
@@ -34,7 +32,6 @@ void ReadLeases::FollowList() {
 }
 
 void ReadLeases::BeginTurn(Time now, std::vector<replica::FromChild> messages) {
-  held_.BeginTurn();
   for (replica::FromChild& message : messages) {
     const replica::Registry::Node* const sender = machine_.registry().Find(message.node);
     if (sender != nullptr) message.name = sender->registration.name;
@@ -42,55 +39,15 @@ void ReadLeases::BeginTurn(Time now, std::vector<replica::FromChild> messages) {
   }
 }
 
-void ReadLeases::Observe(Time now, const Log& log, Index applied) {
+void ReadLeases::AfterLog(Time now, Log::Output& output) {
   FollowList();
-  const Log::Standing standing = log.standing();
-  agent_.Observe(now,
-                 {standing.leads, standing.term, standing.last, applied, standing.newest_change});
-}
-
-HeldWrites::Gate ReadLeases::GateAt(Time now) const {
-  return {agent_.Writable(now), agent_.authority().generation()};
-}
-
-void ReadLeases::BeforeLog(Time now, const Log& log, Progress progress, Log::Input& input) {
-  Observe(now, log, progress.applied);
-  replica::LeaseAuthority& authority = agent_.authority();
-  if (authority.active() || !held_.empty()) {
-    const auto classify = [this](std::string_view payload) {
-      return agent_.authority().Classify(payload, machine_.store());
-    };
-    if (authority.leads()) {
-      authority.Proposing(now, held_.Filter(now, GateAt(now), classify, input));
-      Exchange(now, progress);
-    } else {
-      held_.Refuse(input);
-    }
-  }
-  input.read_leases = std::exchange(out_.up, {});
-}
-
-void ReadLeases::AfterLog(Time now, const Log& log, Log::Output& output) {
-  replica::LeaseAuthority& authority = agent_.authority();
-  if (authority.proposing() != 0) authority.Proposed(log.standing().last);
   for (const replica::ToHolder& message : output.read_leases) agent_.Receive(now, message);
   output.read_leases.clear();
 }
 
-void ReadLeases::Step(Time now, const Log& log, Progress progress) {
-  Observe(now, log, progress.applied);
-  Exchange(now, progress);
-  held_.Progress(log.standing().last, progress.applied);
-  writes_waiting_.store(held_.size(), std::memory_order_relaxed);
-  const bool leads = agent_.authority().leads();
-  const bool releases = leads && held_.IsDue(GateAt(now));
-  due_ = leads ? releases && !held_.TurnIsOver() : !held_.empty();
-  deadline_ = releases ? now : std::min(agent_.NextDeadline(now), count_at_);
-}
-
-void ReadLeases::Exchange(Time now, Progress progress) {
+void ReadLeases::Step(Time now, Progress progress) {
   if (now >= count_at_ || board_->wanted() != read_here_) CountReads(now);
-  agent_.Step(now, {read_here_, held_.awaited(), progress.confirmed_at}, out_);
+  agent_.Step(now, {read_here_, progress.confirmed_at}, out_);
   Show(progress.applied);
   for (const replica::ToChild& message : out_.down) children_.SendReadLease(message);
   out_.down.clear();
@@ -148,8 +105,8 @@ void ReadLeases::AddMetrics(metrics::Registry& registry, const Clock& clock) {
   add_reads(R"(served="linearizable")", fallback_reads_);
   registry.AddGauge("coppice_read_lease_writes_waiting", "Writes that the leader holds back now",
                     {}, [this] { return static_cast<double>(writes_waiting_.load()); });
-  held_.SetWaits(registry.AddHistogram("coppice_read_lease_write_wait_seconds",
-                                       "How long the writes waited that the leader held back"));
+  write_waits_ = &registry.AddHistogram("coppice_read_lease_write_wait_seconds",
+                                        "How long the writes waited that the leader held back");
 }
 
 }  // namespace coppice::node

@@ -1,10 +1,12 @@
 #pragma once
 
+#include <algorithm>
 #include <array>
 #include <atomic>
 #include <cstddef>
 #include <cstdint>
 #include <memory>
+#include <utility>
 #include <vector>
 
 #include "common/base/clock.h"
@@ -15,12 +17,11 @@
 #include "common/node/read_lease/board.h"
 #include "common/replica/read_lease/agent.h"
 #include "common/state/machine.h"
-#include "voter/leader/held_writes.h"
 
 namespace coppice::node {
 
 // ReadLeases connects a node's replica::LeaseAgent to its log, its children and its I/O loops.
-// While no prefix is listed, it looks at no write and sends nothing. Thread: the core loop's.
+// While no prefix is listed, it sends nothing. Thread: the core loop's.
 class ReadLeases {
  public:
   struct Progress {
@@ -37,19 +38,24 @@ class ReadLeases {
   // After Drain: whether every lease has been returned, so that the process may exit.
   bool drained() const { return agent_.drained() && out_.up.empty(); }
 
+  // `issuer` is the leader's, and null at the end of its term.
+  void SetIssuer(Time now, const replica::LeaseIssuer* issuer) { agent_.SetIssuer(now, issuer); }
   // These two enclose every step of the log.
-  void BeforeLog(Time now, const Log& log, Progress progress, Log::Input& input);
-  void AfterLog(Time now, const Log& log, Log::Output& output);
-  // After entries were applied or a round was confirmed.
-  void Step(Time now, const Log& log, Progress progress);
+  void BeforeLog(Log::Input& input) { input.read_leases = std::exchange(out_.up, {}); }
+  void AfterLog(Time now, Log::Output& output);
+  // After entries were applied or a round was confirmed, and before the leader proposes writes.
+  void Step(Time now, Progress progress);
   // Whether the log should be stepped again in this turn.
-  bool HasWork() const { return due_ || !out_.up.empty(); }
-  Time NextDeadline() const { return deadline_; }
+  bool HasWork() const { return !out_.up.empty(); }
+  Time NextDeadline() const { return std::min(agent_.NextDeadline(), count_at_); }
 
   // Whether this leader needs frequent ReadIndex rounds, to extend leases.
-  bool NeedsRounds() const { return agent_.authority().leads() && agent_.wanted() != 0; }
+  bool NeedsRounds() const { return agent_.leads() && agent_.wanted() != 0; }
   const std::shared_ptr<ReadLeaseBoard>& board() const { return board_; }
-  HeldWrites& held() { return held_; }
+  replica::PrefixSet lent() const { return agent_.lent(); }
+  // The metrics of the writes that a leader holds back. Every node exports them.
+  void SetWritesWaiting(std::size_t n) { writes_waiting_.store(n, std::memory_order_relaxed); }
+  metrics::Histogram* write_waits() { return write_waits_; }
   // The registry and the clock are used for as long as this lives.
   void AddMetrics(metrics::Registry& registry, const Clock& clock);
 
@@ -59,9 +65,6 @@ class ReadLeases {
     Time read_at = 0;
   };
 
-  void Observe(Time now, const Log& log, Index applied);
-  HeldWrites::Gate GateAt(Time now) const;
-  void Exchange(Time now, Progress progress);
   void CountReads(Time now);
   void Show(Index applied);
   std::shared_ptr<const ReadLeaseBoard> SharedBoard() const;
@@ -71,14 +74,12 @@ class ReadLeases {
   TailServer& children_;
   replica::LeaseAgent agent_;
   replica::LeaseAgent::Output out_;
-  HeldWrites held_;
   std::shared_ptr<ReadLeaseBoard> board_;
   replica::PrefixSet shown_ = 0;  // the slots of the board that may be set
   std::array<Demand, replica::kLeasedPrefixesMax> demand_{};
   replica::PrefixSet read_here_ = 0;
   Time count_at_ = kNever;
-  Time deadline_ = kNever;
-  bool due_ = false;                            // a held write can be proposed or refused
+  metrics::Histogram* write_waits_ = nullptr;
   std::atomic<std::size_t> writes_waiting_{0};  // for scrapes
   metrics::Counter local_reads_;
   metrics::Counter fallback_reads_;

@@ -13,12 +13,11 @@
 #include "common/api/wire/parse.h"
 #include "common/base/coding.h"
 #include "common/node/requests/state_access.h"
+#include "common/node/services/method_table.h"
 #include "common/node/services/response.h"
 
 namespace coppice::node {
 namespace {
-
-constexpr std::size_t kRelayExpiredPerTurnMax = 1000;
 
 // Returns what to do instead, or null if an attached cluster serves the method.
 const char* InsteadWhileAttached(api::Method method) {
@@ -47,7 +46,6 @@ StatusOr<std::string> EncodeAnew(std::string_view bytes) {
 // Parsers disagree about unusual encodings, such as overlong tags. etcd executes the request as
 // root, so it must get the very one whose rights were checked here.
 StatusOr<std::string> CanonicalRequest(const api::Request& request) {
-  namespace pb = etcdserverpb;
   switch (request.method) {
     case api::Method::kPut:
       return EncodeAnew<pb::PutRequest>(request.bytes);
@@ -95,12 +93,9 @@ mvcc::Error CheckKeysOf(std::string_view lease, const auth::Access& access, auth
 
 }  // namespace
 
-EtcdRelay::EtcdRelay(io::Loop& loop, int index, StateAccess& state, CorePort& core)
-    : loop_(loop), index_(index), state_(state), core_(core), turns_(loop, *this) {}
-
 void EtcdRelay::Register(MethodTable& table) {
-  table.Add<&EtcdRelay::Admin>(api::Method::kAttachStatus, *this);
-  table.Add<&EtcdRelay::Admin>(api::Method::kAttachCutover, *this);
+  table.Add<&EtcdRelay::Admin>(api::Method::kAttachStatus, *this, Runs::kAtLeader);
+  table.Add<&EtcdRelay::Admin>(api::Method::kAttachCutover, *this, Runs::kAtLeader);
 }
 
 bool EtcdRelay::Refuse(const Facts& facts, api::Method method, api::Replier& replier) {
@@ -122,11 +117,16 @@ void EtcdRelay::Pass(const api::Request& request, std::unique_ptr<api::Replier> 
   if (!state_.facts()->is_leader) return state_.Forward(request, std::move(replier));
   StatusOr<std::string> bytes = CanonicalRequest(request);
   if (!bytes.ok()) return replier->Fail(bytes.status());
-  auto ask = [this, request, then = std::move(then),
+  Then respond = [this, request, then = std::move(then)](std::string_view response,
+                                                         std::unique_ptr<api::Replier> to) {
+    const std::string own = WithOwnHeader(request, response);
+    if (then) return then(own, std::move(to));
+    ReplyBytes(*to, own, ServedBy(*state_.facts()));
+  };
+  auto ask = [this, request, respond = std::move(respond),
               bytes = *std::move(bytes)](std::unique_ptr<api::Replier> to) mutable {
-    questions_.push_back({index_, pending_.Add({std::move(to), request, std::move(then)}),
-                          request.method, std::move(bytes), request.deadline});
-    turns_.Now();
+    Ask({.method = request.method, .request = std::move(bytes)}, request, std::move(to),
+        std::move(respond));
   };
   state_.StartUnlessCanceled(std::move(replier), std::move(ask));
 }
@@ -143,32 +143,29 @@ void EtcdRelay::PassIfPermitted(const api::Request& request, std::unique_ptr<api
     if (refusal != mvcc::Error::kNone) return state_.Refuse(refusal, request, *to);
     PassIfPermitted(request, std::move(to), right, leases);
   };
-  questions_.push_back({index_, pending_.Add({std::move(replier), request, std::move(check), true}),
-                        api::Method::kLeaseTimeToLive, lookup.SerializeAsString(), request.deadline,
-                        request.method == api::Method::kLeaseKeepAlive});
-  turns_.Now();
+  Ask({.method = api::Method::kLeaseTimeToLive,
+       .request = lookup.SerializeAsString(),
+       .before_renewal = request.method == api::Method::kLeaseKeepAlive},
+      request, std::move(replier), std::move(check));
 }
 
-void EtcdRelay::Answered(const std::vector<EtcdAnswer>& answers) {
-  for (const EtcdAnswer& answer : answers) {
-    Pending pending = pending_.Take(answer.token);
-    if (pending.replier == nullptr) continue;
-    if (answer.again) {
-      state_.Park(pending.request, std::move(pending.replier));
-    } else if (!answer.status.ok()) {
-      pending.replier->Fail(answer.status);
-    } else if (pending.lookup) {
-      pending.then(answer.response, std::move(pending.replier));
-    } else {
-      Respond(std::move(pending), answer.response);
-    }
-  }
+void EtcdRelay::Ask(EtcdQuestion question, const api::Request& request,
+                    std::unique_ptr<api::Replier> replier, Then then) {
+  question.deadline = request.deadline;
+  auto answered = [this, then = std::move(then)](const EtcdAnswer& answer,
+                                                 const api::Request& original,
+                                                 std::unique_ptr<api::Replier> to) {
+    if (answer.again) return state_.Park(original, std::move(to));
+    if (!answer.status.ok()) return to->Fail(answer.status);
+    then(answer.response, std::move(to));
+  };
+  state_.core().Call<EtcdAnswer>(std::move(question), request, std::move(replier),
+                                 std::move(answered));
 }
 
 // Clients such as Patroni compare the IDs and terms of all responses.
-void EtcdRelay::Respond(Pending pending, std::string_view response) {
+std::string EtcdRelay::WithOwnHeader(const api::Request& request, std::string_view response) {
   const Facts& facts = *state_.facts();
-  const api::Request& request = pending.request;
   api::ResponseHeader header;
   std::string own;
   if (const std::size_t size = api::ReadResponseHeader(request.method, response, header)) {
@@ -178,17 +175,7 @@ void EtcdRelay::Respond(Pending pending, std::string_view response) {
   }
   api::MarkSuccess(request.method, request.bytes, loop_, state_.marks());
   own += response;
-  if (pending.then) return pending.then(own, std::move(pending.replier));
-  const std::string_view piece = own;
-  pending.replier->Ok({&piece, 1}, ServedBy(facts));
-}
-
-void EtcdRelay::OnTurn(Time now) {
-  if (!questions_.empty()) core_.AskEtcd(std::exchange(questions_, {}));
-  for (std::size_t i = 0; i < kRelayExpiredPerTurnMax && pending_.NextDeadline() <= now; ++i) {
-    pending_.TakeExpired(now).replier->Fail(api::ToStatus(api::EtcdError::kTimeout));
-  }
-  turns_.At(pending_.NextDeadline());
+  return own;
 }
 
 }  // namespace coppice::node

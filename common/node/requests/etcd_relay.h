@@ -3,27 +3,25 @@
 #include <functional>
 #include <memory>
 #include <set>
+#include <string>
 #include <string_view>
-#include <vector>
 
 #include "common/api/node.h"
 #include "common/auth/access.h"
 #include "common/io/loop.h"
-#include "common/io/turns.h"
 #include "common/node/ports.h"
-#include "common/node/requests/pending_writes.h"
-#include "common/node/services/method_table.h"
 
 namespace coppice::node {
 
+class MethodTable;
 class StateAccess;
 
 // EtcdRelay is an I/O loop's part in an attached cluster (ADR 0044). It hands requests to the
 // leader's core loop, which sends them to etcd, and gives the responses this cluster's header. It
 // also serves the coppice.Admin calls about the attachment. Thread: its I/O loop's.
-class EtcdRelay final : private io::TurnTask {
+class EtcdRelay {
  public:
-  EtcdRelay(io::Loop& loop, int index, StateAccess& state, CorePort& core);
+  EtcdRelay(io::Loop& loop, StateAccess& state) : loop_(loop), state_(state) {}
   void Register(MethodTable& table);
 
   // Returns true, having failed `replier`, for a request that an attached cluster does not serve.
@@ -38,28 +36,16 @@ class EtcdRelay final : private io::TurnTask {
   // keys, so it does not wait for the copy. Only at the leader.
   void PassIfPermitted(const api::Request& request, std::unique_ptr<api::Replier> replier,
                        auth::Right right, std::set<std::int64_t> leases);
-  void Answered(const std::vector<EtcdAnswer>& answers);
-  bool idle() const { return pending_.size() == 0; }
 
  private:
-  struct Pending {
-    std::unique_ptr<api::Replier> replier;
-    api::Request request;
-    Then then;
-    bool lookup = false;  // `then` gets the response to another request than the client's
-  };
-
   void Admin(const api::Request& request, std::unique_ptr<api::Replier> replier);
-  void Respond(Pending pending, std::string_view response);
-  void OnTurn(Time now) override;
+  // Sends `question` on behalf of `request`. `then` gets etcd's response as it is.
+  void Ask(EtcdQuestion question, const api::Request& request,
+           std::unique_ptr<api::Replier> replier, Then then);
+  std::string WithOwnHeader(const api::Request& request, std::string_view response);
 
   io::Loop& loop_;
-  const int index_;
   StateAccess& state_;
-  CorePort& core_;
-  PendingRequests<Pending> pending_;
-  std::vector<EtcdQuestion> questions_;
-  io::Turns turns_;
 };
 
 }  // namespace coppice::node

@@ -94,7 +94,7 @@ StateAccess::StateAccess(io::Loop& loop, const Options& options, mvcc::Store& st
              {options.index, options.cluster_id, options.host, options.memory, options.tuning,
               &authenticator_, [this] { turns_.Now(); }, options.tracing},
              store, core),
-      etcd_(loop, options.index, *this, core),
+      channel_(loop, options.index, core),
       turns_(loop, *this) {
   reads_.SetFacts(facts_);
 }
@@ -429,6 +429,7 @@ void StateAccess::FactsChanged(const FactsPtr& facts) {
   facts_ = facts;
   reads_.SetFacts(facts);
   forwarder_.FactsChanged(facts);
+  channel_.FactsChanged();
   RetryParked();
   if (!parked_.sweeping()) return;
   work_at_ = 0;

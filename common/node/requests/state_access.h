@@ -15,6 +15,7 @@
 #include "common/io/turns.h"
 #include "common/mvcc/store.h"
 #include "common/node/ports.h"
+#include "common/node/requests/core_channel.h"
 #include "common/node/requests/etcd_relay.h"
 #include "common/node/requests/forwarder.h"
 #include "common/node/requests/pending_writes.h"
@@ -32,9 +33,7 @@ namespace coppice::node {
 //   Forward to the leader; while nobody leads the request waits, until its deadline at most
 //
 // Read, Survey and Write check the caller. A service that answers in another way calls Permit.
-//
-// A service whose requests only the leader can answer (a lease's time to live, which no log entry
-// has) answers them where `facts()->is_leader`, and else calls Forward.
+// For anything else that the core loop owns, such as a lease's time to live, it uses core().
 // Thread: its io loop's.
 class StateAccess final : private io::TurnTask {
  public:
@@ -59,6 +58,11 @@ class StateAccess final : private io::TurnTask {
   // `revision`: that the read names; 0: the newest.
   void Read(const api::Request& request, ReadBody&& body, std::unique_ptr<api::Replier> replier,
             Revision revision = 0);
+  // A linearizable Read, whatever the request asks for.
+  void AfterRound(api::Request request, ReadBody&& body, std::unique_ptr<api::Replier> replier) {
+    request.consistency.mode = ReadMode::kLinearizable;
+    Read(request, std::move(body), std::move(replier));
+  }
   void Survey(const api::Request& request, node::Survey survey,
               std::unique_ptr<api::Replier> replier);
   void Write(const api::Request& request, const mvcc::Command& command, EncodeResult encode,
@@ -85,6 +89,11 @@ class StateAccess final : private io::TurnTask {
   api::Authenticator& authenticator() { return authenticator_; }
 
   EtcdRelay& etcd() { return etcd_; }
+  CoreChannel& core() { return channel_; }
+  // Serves the request from the beginning.
+  void Retry(const api::Request& request, std::unique_ptr<api::Replier> replier) {
+    options_.node->Serve(request, std::move(replier));
+  }
 
   // Of responses that came from the leader. Local ones are not ahead of the newest view.
   api::HighWaterMarks& marks() { return options_.marks != nullptr ? *options_.marks : own_marks_; }
@@ -104,7 +113,7 @@ class StateAccess final : private io::TurnTask {
   Reads& reads() { return reads_; }
   bool idle() const {
     return reads_.idle() && starting_.empty() && writes_.size() == 0 && parked_.size() == 0 &&
-           etcd_.idle();
+           channel_.idle();
   }
   // Serves the request again when the facts have changed.
   void Park(const api::Request& request, std::unique_ptr<api::Replier> replier);
@@ -135,7 +144,8 @@ class StateAccess final : private io::TurnTask {
   FactsPtr facts_ = std::make_shared<const Facts>();
   api::Authenticator authenticator_;
   Reads reads_;
-  EtcdRelay etcd_;
+  CoreChannel channel_;
+  EtcdRelay etcd_{loop_, *this};
   std::vector<std::pair<std::unique_ptr<api::Replier>, Start>> starting_;
   PendingWrites writes_;
   std::vector<WriteIntent> intents_;

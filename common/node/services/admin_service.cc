@@ -22,7 +22,7 @@ void AdminService::ClusterStatus(const api::Request& request,
     return top_.Top(request, std::move(replier));
   }
   const Facts& facts = *state_.facts();
-  const Index commit = core_.leader_commit();  // before the view, which then is no older
+  const Index commit = core_.commit().leader;  // before the view, which then is no older
   const mvcc::ReadView& view = state_.view();
   coppice::ClusterStatusResponse response;
   response.set_cluster_id(facts.cluster_id);

@@ -13,8 +13,6 @@
 namespace coppice::node {
 namespace {
 
-namespace pb = etcdserverpb;
-
 void EncodeAuthResult(const api::ResponseHeader& header, const mvcc::CommandResult& /*result*/,
                       std::string& out) {
   api::EncodeHeaderOnly(header, out);
@@ -93,9 +91,7 @@ void AuthService::Query(const api::Request& request, std::unique_ptr<api::Replie
     FillHeader(*state_.facts(), view, *response.mutable_header());
     Reply(*to, response, ServedBy(*state_.facts()));
   };
-  api::Request read = request;
-  read.consistency.mode = ReadMode::kLinearizable;
-  state_.Read(read, std::move(answer), std::move(replier));
+  state_.AfterRound(request, std::move(answer), std::move(replier));
 }
 
 void AuthService::Register(MethodTable& table) {
@@ -115,17 +111,14 @@ void AuthService::Register(MethodTable& table) {
         Method::kUserChangePassword, Method::kUserGrantRole, Method::kUserRevokeRole,
         Method::kRoleAdd, Method::kRoleDelete, Method::kRoleGrantPermission,
         Method::kRoleRevokePermission}) {
-    table.Add<&AuthService::Change>(method, *this);
+    table.Add<&AuthService::Change>(method, *this, Runs::kAtLeader);
   }
 }
 
-void AuthService::Change(const api::Request& request, std::unique_ptr<api::Replier> replier) {
-  const auth::Settings& settings = state_.authenticator().settings();
-  StatusOr<ParsedAuthChange> parsed = ParseAuthChange(request, settings.bcrypt_cost);
-  if (!parsed.ok()) return replier->FailNotProposed(parsed.status());
-  if (!state_.facts()->is_leader) return state_.Forward(request, std::move(replier));
-  if (parsed->password) return HashAndPropose(request, *std::move(parsed), std::move(replier));
-  auth::Change& change = parsed->change;
+void AuthService::Change(const api::Request& request, ParsedAuthChange& parsed,
+                         std::unique_ptr<api::Replier> replier) {
+  if (parsed.password) return HashAndPropose(request, std::move(parsed), std::move(replier));
+  auth::Change& change = parsed.change;
   if (!change.password.empty() && change.password == CurrentHash(*state_.view().rules, change)) {
     return KeepPassword(request, change, std::move(replier));
   }
@@ -135,7 +128,7 @@ void AuthService::Change(const api::Request& request, std::unique_ptr<api::Repli
     if (!peers->ok()) return replier->Fail(*peers);
     change.token_key = host_->RandomBytes(auth::kTokenKeyBytes);
     change.cluster = state_.facts()->cluster_id;
-    change.ttl = auth::TtlSeconds(settings.token_ttl);
+    change.ttl = auth::TtlSeconds(state_.authenticator().settings().token_ttl);
   }
   Propose(request, change, std::move(replier));
 }
@@ -171,14 +164,13 @@ void AuthService::KeepPassword(const api::Request& request, const auth::Change& 
   Question confirm = [this, request, change](const mvcc::ReadView& view,
                                              std::unique_ptr<api::Replier> to,
                                              const api::Served& /*served*/) {
-    if (CurrentHash(*view.rules, change) != change.password) return Change(request, std::move(to));
+    if (CurrentHash(*view.rules, change) != change.password)
+      return state_.Retry(request, std::move(to));
     pb::AuthUserChangePasswordResponse response;
     FillHeader(*state_.facts(), view, *response.mutable_header());
     Reply(*to, response, ServedBy(*state_.facts()));
   };
-  api::Request read = request;
-  read.consistency.mode = ReadMode::kLinearizable;
-  state_.Read(read, std::move(confirm), std::move(replier));
+  state_.AfterRound(request, std::move(confirm), std::move(replier));
 }
 
 void AuthService::Propose(const api::Request& request, const auth::Change& change,

@@ -20,9 +20,13 @@ class AuthService {
   AuthService(StateAccess& state, PasswordWork& work, process::Host* host)
       : state_(state), work_(work), host_(host) {}
   void Register(MethodTable& table);
+  StatusOr<ParsedAuthChange> Parse(const api::Request& request) {
+    return ParseAuthChange(request, state_.authenticator().settings().bcrypt_cost);
+  }
 
  private:
-  void Change(const api::Request& request, std::unique_ptr<api::Replier> replier);
+  void Change(const api::Request& request, ParsedAuthChange& parsed,
+              std::unique_ptr<api::Replier> replier);
   void HashAndPropose(const api::Request& request, ParsedAuthChange parsed,
                       std::unique_ptr<api::Replier> replier);
   void KeepPassword(const api::Request& request, const auth::Change& change,

@@ -27,7 +27,7 @@ class BackupServiceTest : public testing::Test {
     request.method = api::Method::kSnapshot;
     request.consistency = consistency;
     request.deadline = deadline;
-    methods.Handle(request, std::make_unique<TestReplier>(client));
+    methods.Handle(state, request, std::make_unique<TestReplier>(client));
     Settle(0);
   }
   void Ask(Client& client) {

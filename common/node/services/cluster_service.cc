@@ -3,12 +3,12 @@
 #include <absl/strings/ascii.h>
 #include <fmt/format.h>
 
+#include <functional>
 #include <string>
 #include <utility>
 
 #include "common/api/errors.h"
 #include "common/api/urls.h"
-#include "common/api/wire/parse.h"
 #include "common/base/coding.h"
 #include "common/links/member_urls.h"
 #include "common/node/services/response.h"
@@ -70,7 +70,7 @@ void Answer(const Facts& facts, const MemberAnswer& answer, api::Replier& replie
   response.mutable_header()->set_raft_term(facts.term.value());
   AddMembers(MembersAfter(facts, answer.members), answer.members, response);
   if constexpr (std::is_same_v<Response, etcdserverpb::MemberAddResponse>) {
-    for (const etcdserverpb::Member& member : response.members()) {
+    for (const pb::Member& member : response.members()) {
       if (member.id() == answer.member.value()) *response.mutable_member() = member;
     }
   }
@@ -83,24 +83,19 @@ void AnswerStart(const Facts& facts, const MemberAnswer& answer, api::Replier& r
   PutLe(bytes, facts.cluster_id);
   PutLe(bytes, answer.member.value());
   bytes += replica::EncodeMembership(answer.members);
-  const std::string_view piece = bytes;
-  replier.Ok({&piece, 1}, ServedBy(facts));
+  ReplyBytes(replier, bytes, ServedBy(facts));
 }
 
 }  // namespace
 
-ClusterService::~ClusterService() {
-  if (timer_ != 0) loop_.Cancel(timer_);
-}
-
 void ClusterService::Register(MethodTable& table) {
   table.Add<&ClusterService::MemberList>(api::Method::kMemberList, *this);
-  table.Add<&ClusterService::MemberAdd>(api::Method::kMemberAdd, *this);
-  table.Add<&ClusterService::MemberRemove>(api::Method::kMemberRemove, *this);
-  table.Add<&ClusterService::MemberUpdate>(api::Method::kMemberUpdate, *this);
-  table.Add<&ClusterService::MemberPromote>(api::Method::kMemberPromote, *this);
-  table.Add<&ClusterService::MemberStart>(api::Method::kMemberStart, *this);
-  table.Add<&ClusterService::MemberReplace>(api::Method::kMemberReplace, *this);
+  table.Add<&ClusterService::MemberAdd>(api::Method::kMemberAdd, *this, Runs::kAtLeader);
+  table.Add<&ClusterService::MemberRemove>(api::Method::kMemberRemove, *this, Runs::kAtLeader);
+  table.Add<&ClusterService::MemberUpdate>(api::Method::kMemberUpdate, *this, Runs::kAtLeader);
+  table.Add<&ClusterService::MemberPromote>(api::Method::kMemberPromote, *this, Runs::kAtLeader);
+  table.Add<&ClusterService::MemberStart>(api::Method::kMemberStart, *this, Runs::kAtLeader);
+  table.Add<&ClusterService::MemberReplace>(api::Method::kMemberReplace, *this, Runs::kAtLeader);
 }
 
 void ClusterService::MemberList(const api::Request& request,
@@ -125,21 +120,8 @@ void ClusterService::MemberList(const api::Request& request,
   state_.Read(request, std::move(answer), std::move(replier));
 }
 
-template <typename Message>
-bool ClusterService::IsHere(const api::Request& request, std::unique_ptr<api::Replier>& replier,
-                            Message& parsed) {
-  if (const Status status = api::ParseMessage(request.bytes, parsed); !status.ok()) {
-    replier->FailNotProposed(status);
-    return false;
-  }
-  if (state_.facts()->is_leader) return true;
-  state_.Forward(request, std::move(replier));
-  return false;
-}
-
-void ClusterService::MemberAdd(const api::Request& request, std::unique_ptr<api::Replier> replier) {
-  etcdserverpb::MemberAddRequest parsed;
-  if (!IsHere(request, replier, parsed)) return;
+void ClusterService::MemberAdd(const api::Request& request, const pb::MemberAddRequest& parsed,
+                               std::unique_ptr<api::Replier> replier) {
   replica::MemberAdd add;
   add.member.id = NodeId(rng_.Next() | 1);
   add.member.learner = parsed.islearner();
@@ -150,16 +132,14 @@ void ClusterService::MemberAdd(const api::Request& request, std::unique_ptr<api:
 }
 
 void ClusterService::MemberRemove(const api::Request& request,
+                                  const pb::MemberRemoveRequest& parsed,
                                   std::unique_ptr<api::Replier> replier) {
-  etcdserverpb::MemberRemoveRequest parsed;
-  if (!IsHere(request, replier, parsed)) return;
   Change(request, replica::MemberRemove{NodeId(parsed.id())}, std::move(replier));
 }
 
 void ClusterService::MemberUpdate(const api::Request& request,
+                                  const pb::MemberUpdateRequest& parsed,
                                   std::unique_ptr<api::Replier> replier) {
-  etcdserverpb::MemberUpdateRequest parsed;
-  if (!IsHere(request, replier, parsed)) return;
   replica::MemberUpdate update{NodeId(parsed.id()), {}};
   // The rules refuse an update without URLs, but report an unknown member first, as etcd does.
   if (!ReadUrls(parsed.peerurls(), update.peer_urls)) update.peer_urls.clear();
@@ -167,15 +147,13 @@ void ClusterService::MemberUpdate(const api::Request& request,
 }
 
 void ClusterService::MemberPromote(const api::Request& request,
+                                   const pb::MemberPromoteRequest& parsed,
                                    std::unique_ptr<api::Replier> replier) {
-  etcdserverpb::MemberPromoteRequest parsed;
-  if (!IsHere(request, replier, parsed)) return;
   Change(request, replica::MemberPromote{NodeId(parsed.id())}, std::move(replier));
 }
 
 void ClusterService::MemberStart(const api::Request& request,
                                  std::unique_ptr<api::Replier> replier) {
-  if (!state_.facts()->is_leader) return state_.Forward(request, std::move(replier));
   replica::MemberStart start;
   if (!replica::DecodeMemberStart(request.bytes, start)) {
     return replier->FailNotProposed(
@@ -185,70 +163,52 @@ void ClusterService::MemberStart(const api::Request& request,
 }
 
 // Every node on the way checks its own peers, so the leader can trust a forwarded request.
-void ClusterService::MemberReplace(const api::Request& request,
-                                   std::unique_ptr<api::Replier> replier) {
-  const Facts& facts = *state_.facts();
-  if (!options_.authenticates_peers) {
-    return replier->Fail(MakeStatus(
+StatusOr<replica::MemberStart> ClusterService::Parse(const api::Request& request) const {
+  if (!authenticates_peers_) {
+    return MakeStatus(
         StatusCode::kFailedPrecondition,
         fmt::format("node {:x} accepts unauthenticated peers: start it with --peer-secret-file or "
                     "--peer-trusted-ca-file, and without --peer-secret-optional and "
                     "--peer-tls-optional",
-                    facts.node.value())));
+                    state_.facts()->node.value()));
   }
-  if (!facts.is_leader) return state_.Forward(request, std::move(replier));
-  replica::MemberReplace replace{{}, NodeId(rng_.Next() | 1)};
-  if (!replica::DecodeMemberStart(request.bytes, replace.start)) {
-    return replier->FailNotProposed(
-        MakeStatus(StatusCode::kInvalidArgument, "malformed request to replace a member"));
-  }
-  Change(request, std::move(replace), std::move(replier));
+  replica::MemberStart start;
+  if (replica::DecodeMemberStart(request.bytes, start)) return start;
+  return MakeStatus(StatusCode::kInvalidArgument, "malformed request to replace a member");
+}
+
+void ClusterService::MemberReplace(const api::Request& request, const replica::MemberStart& start,
+                                   std::unique_ptr<api::Replier> replier) {
+  Change(request, replica::MemberReplace{start, NodeId(rng_.Next() | 1)}, std::move(replier));
 }
 
 void ClusterService::Change(const api::Request& request, replica::MemberChange change,
                             std::unique_ptr<api::Replier> replier) {
-  if (pending_.size() >= kPendingMax) {
+  if (state_.core().waiting<MemberQuestion>() >= kPendingMax) {
     return replier->FailNotProposed(api::ToStatus(api::EtcdError::kRequestTooManyRequests));
   }
-  MemberQuestion question;
-  question.loop = options_.index;
-  question.token = pending_.Add({std::move(replier), request});
-  question.change = std::move(change);
-  core_.ChangeMembers(std::move(question));
-  ArmTimer();
+  state_.core().Call<MemberAnswer>(MemberQuestion{.change = std::move(change)}, request,
+                                   std::move(replier),
+                                   std::bind_front(&ClusterService::Changed, this));
 }
 
-void ClusterService::MembersChanged(const MemberAnswer& answer) {
-  Pending pending = pending_.Take(answer.token);
-  ArmTimer();
-  if (pending.replier == nullptr) return;
-  if (answer.not_leader) return state_.Forward(pending.request, std::move(pending.replier));
-  if (!answer.status.ok()) return pending.replier->Fail(answer.status);
+void ClusterService::Changed(const MemberAnswer& answer, const api::Request& request,
+                             std::unique_ptr<api::Replier> replier) {
+  if (answer.not_leader) return state_.Forward(request, std::move(replier));
+  if (!answer.status.ok()) return replier->Fail(answer.status);
   const Facts& facts = *state_.facts();
-  switch (pending.request.method) {
+  switch (request.method) {
     case api::Method::kMemberAdd:
-      return Answer<etcdserverpb::MemberAddResponse>(facts, answer, *pending.replier);
+      return Answer<etcdserverpb::MemberAddResponse>(facts, answer, *replier);
     case api::Method::kMemberRemove:
-      return Answer<etcdserverpb::MemberRemoveResponse>(facts, answer, *pending.replier);
+      return Answer<etcdserverpb::MemberRemoveResponse>(facts, answer, *replier);
     case api::Method::kMemberUpdate:
-      return Answer<etcdserverpb::MemberUpdateResponse>(facts, answer, *pending.replier);
+      return Answer<etcdserverpb::MemberUpdateResponse>(facts, answer, *replier);
     case api::Method::kMemberPromote:
-      return Answer<etcdserverpb::MemberPromoteResponse>(facts, answer, *pending.replier);
+      return Answer<etcdserverpb::MemberPromoteResponse>(facts, answer, *replier);
     default:
-      return AnswerStart(facts, answer, *pending.replier);
+      return AnswerStart(facts, answer, *replier);
   }
-}
-
-void ClusterService::ArmTimer() {
-  if (timer_ != 0) loop_.Cancel(std::exchange(timer_, 0));
-  if (pending_.NextDeadline() == kNever) return;
-  timer_ = loop_.RunAt(pending_.NextDeadline(), [this] {
-    timer_ = 0;
-    while (pending_.NextDeadline() <= loop_.now()) {
-      pending_.TakeExpired(loop_.now()).replier->Fail(api::ToStatus(api::EtcdError::kTimeout));
-    }
-    ArmTimer();
-  });
 }
 
 }  // namespace coppice::node

@@ -38,69 +38,62 @@ Status CheckStorageAllows(const replica::ClusterVersion& version, MinorVersion t
                                 VersionName(target), VersionName(version.storage)));
 }
 
+bool HasDowngrade(const Facts& facts, MinorVersion target) {
+  return facts.version->downgrade == target || facts.version->HasVoterAt(target, *facts.members);
+}
+
 }  // namespace
 
 void DowngradeService::Register(MethodTable& table) {
-  table.Add<&DowngradeService::Downgrade>(api::Method::kDowngrade, *this);
+  table.Add<&DowngradeService::Downgrade>(api::Method::kDowngrade, *this, Runs::kAtLeader);
 }
 
-void DowngradeService::Downgrade(const api::Request& request,
+StatusOr<DowngradeService::Action> DowngradeService::Parse(const api::Request& request) {
+  pb::DowngradeRequest parsed;
+  COPPICE_RETURN_IF_ERROR(api::ParseMessage(request.bytes, parsed));
+  if (!pb::DowngradeRequest::DowngradeAction_IsValid(parsed.action())) {
+    return MakeStatus(StatusCode::kUnknown, "etcdserver: unknown method");
+  }
+  if (parsed.action() == pb::DowngradeRequest::CANCEL) return Action{0, true};
+  COPPICE_ASSIGN_OR_RETURN(const MinorVersion target, ParseDowngradeTarget(parsed.version()));
+  return Action{target, parsed.action() != pb::DowngradeRequest::VALIDATE};
+}
+
+void DowngradeService::Downgrade(const api::Request& request, const Action& action,
                                  std::unique_ptr<api::Replier> replier) {
-  using Message = etcdserverpb::DowngradeRequest;
-  Message parsed;
-  if (const Status status = api::ParseMessage(request.bytes, parsed); !status.ok()) {
-    return replier->Fail(status);
-  }
-  if (!Message::DowngradeAction_IsValid(parsed.action())) {
-    return replier->Fail(MakeStatus(StatusCode::kUnknown, "etcdserver: unknown method"));
-  }
-  StatusOr<MinorVersion> target = MinorVersion{0};
-  if (parsed.action() != Message::CANCEL) target = ParseDowngradeTarget(parsed.version());
-  if (!target.ok()) return replier->Fail(target.status());
-  if (!state_.facts()->is_leader) return state_.Forward(request, std::move(replier));
-  Question decide = [this, target = *target, change = parsed.action() != Message::VALIDATE](
-                        const mvcc::ReadView&, std::unique_ptr<api::Replier> to,
-                        const api::Served&) { Decide(target, change, std::move(to)); };
-  api::Request linearizable = request;
-  linearizable.consistency.mode = ReadMode::kLinearizable;
-  state_.Read(linearizable, std::move(decide), std::move(replier));
+  Question decide = [this, action](const mvcc::ReadView&, std::unique_ptr<api::Replier> to,
+                                   const api::Served&) { Decide(action, std::move(to)); };
+  state_.AfterRound(request, std::move(decide), std::move(replier));
 }
 
-void DowngradeService::Decide(MinorVersion target, bool change,
-                              std::unique_ptr<api::Replier> replier) {
+void DowngradeService::Decide(Action action, std::unique_ptr<api::Replier> replier) {
+  const MinorVersion target = action.target;
   const replica::ClusterVersion& version = *state_.facts()->version;
   if (const Status allowed = CheckStorageAllows(version, target); !allowed.ok()) {
     return replier->Fail(allowed);
   }
-  if (waiting_ != nullptr || (target != 0 && version.downgrade != 0)) {
+  if (state_.core().waiting<SetDowngrade>() > 0 || (target != 0 && version.downgrade != 0)) {
     return replier->Fail(api::ToStatus(api::EtcdError::kDowngradeInProcess));
   }
-  if (!change) return Succeed(*replier);
-  waiting_ = std::move(replier);
-  target_ = target;
-  deadline_ = turns_.loop().now() + kDowngradeTimeout;
-  core_.SetDowngrade(target);
-  turns_.Now();
+  if (!action.change) return Finish(target, *replier);
+  api::Request wait;
+  wait.deadline = loop_.now() + kDowngradeTimeout;
+  state_.core().CallUntil(
+      SetDowngrade{target}, wait, std::move(replier),
+      [this, target] {
+        return HasDowngrade(*state_.facts(), target) || !state_.facts()->is_leader;
+      },
+      [this, target](api::Replier& to) {
+        if (HasDowngrade(*state_.facts(), target)) return Finish(target, to);
+        to.Fail(api::ToStatus(api::EtcdError::kLeaderChanged));
+      });
 }
 
-void DowngradeService::OnTurn(Time now) {
-  if (waiting_ == nullptr) return;
+void DowngradeService::Finish(MinorVersion target, api::Replier& replier) {
   const Facts& facts = *state_.facts();
-  const replica::ClusterVersion& version = *facts.version;
-  const bool done = version.downgrade == target_ || version.HasVoterAt(target_, *facts.members);
-  if (!done && facts.is_leader && now < deadline_) return turns_.At(deadline_);
-  const std::unique_ptr<api::Replier> replier = std::move(waiting_);
-  if (!done) {
-    return replier->Fail(
-        api::ToStatus(facts.is_leader ? api::EtcdError::kTimeout : api::EtcdError::kLeaderChanged));
-  }
   // A request that uses a new feature may have reached the log first.
-  const Status allowed = CheckStorageAllows(version, target_);
-  allowed.ok() ? Succeed(*replier) : replier->Fail(allowed);
-}
-
-void DowngradeService::Succeed(api::Replier& replier) {
-  const Facts& facts = *state_.facts();
+  const Status allowed = CheckStorageAllows(*facts.version, target);
+  if (!allowed.ok()) return replier.Fail(allowed);
   etcdserverpb::DowngradeResponse response;
   FillHeader(facts, state_.view(), *response.mutable_header());
   response.set_version(VersionName(facts.version->Current()));

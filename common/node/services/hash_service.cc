@@ -4,7 +4,6 @@
 
 #include "common/api/errors.h"
 #include "common/api/hash_request.h"
-#include "common/api/wire/parse.h"
 #include "common/node/requests/long_read.h"
 #include "common/node/services/response.h"
 
@@ -77,11 +76,8 @@ void HashService::Register(MethodTable& table) {
   table.Add<&HashService::Hash>(api::Method::kHash, *this);
 }
 
-void HashService::HashKv(const api::Request& request, std::unique_ptr<api::Replier> replier) {
-  etcdserverpb::HashKVRequest parsed;
-  if (const Status status = api::ParseMessage(request.bytes, parsed); !status.ok()) {
-    return replier->Fail(status);
-  }
+void HashService::HashKv(const api::Request& request, const pb::HashKVRequest& parsed,
+                         std::unique_ptr<api::Replier> replier) {
   const bool rehash = request.bytes == api::EncodeHashKvRequest(parsed.revision(), /*rehash=*/true);
   Add(request, {.revision = parsed.revision(), .remembered = !rehash}, std::move(replier));
 }

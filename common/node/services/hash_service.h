@@ -23,7 +23,8 @@ class HashService {
  private:
   class Job;
 
-  void HashKv(const api::Request& request, std::unique_ptr<api::Replier> replier);
+  void HashKv(const api::Request& request, const pb::HashKVRequest& parsed,
+              std::unique_ptr<api::Replier> replier);
   void Hash(const api::Request& request, std::unique_ptr<api::Replier> replier);
   void Add(const api::Request& request, const mvcc::HashOp& op,
            std::unique_ptr<api::Replier> replier);

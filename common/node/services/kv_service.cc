@@ -8,6 +8,7 @@
 #include "common/api/errors.h"
 #include "common/api/wire/encode.h"
 #include "common/api/wire/parse.h"
+#include "common/node/services/response.h"
 
 namespace coppice::node {
 namespace {
@@ -50,22 +51,26 @@ Revision NamedRevision(const mvcc::TxnOp& txn) {
   return revision;
 }
 
-}  // namespace
-
-class KvService::PhysicalReplier final : public api::ForwardingReplier {
+// PhysicalReplier holds back the response to a compaction until its rows are gone.
+class PhysicalReplier final : public api::ForwardingReplier {
  public:
-  PhysicalReplier(KvService& service, std::unique_ptr<api::Replier> client)
-      : ForwardingReplier(std::move(client)), service_(service) {}
+  PhysicalReplier(CoreChannel& core, std::unique_ptr<api::Replier> client)
+      : ForwardingReplier(std::move(client)), core_(core) {}
   void Ok(std::span<const std::string_view> pieces, const api::Served& served) override {
     std::string response;
     for (const std::string_view piece : pieces) response += piece;
-    service_.erasing_.push_back({std::move(replier_), std::move(response), served});
-    service_.core_.AwaitErased();
+    auto erased = [response, served](auto&, auto&, std::unique_ptr<api::Replier> to) {
+      ReplyBytes(*to, response, served);
+    };
+    core_.Call<Completion>(AwaitErased{}, /*no deadline*/ {}, std::move(replier_),
+                           std::move(erased));
   }
 
  private:
-  KvService& service_;
+  CoreChannel& core_;
 };
+
+}  // namespace
 
 void KvService::Register(MethodTable& table) {
   table.Add<&KvService::Range>(api::Method::kRange, *this);
@@ -118,19 +123,12 @@ void KvService::Compact(const api::Request& request, std::unique_ptr<api::Replie
     return replier->FailNotProposed(status);
   }
   if (parsed.physical) {
-    if (erasing_.size() >= kErasingMax) {
+    if (state_.core().waiting<AwaitErased>() >= kErasingMax) {
       return replier->FailNotProposed(api::ToStatus(api::EtcdError::kRequestTooManyRequests));
     }
-    replier = std::make_unique<PhysicalReplier>(*this, std::move(replier));
+    replier = std::make_unique<PhysicalReplier>(state_.core(), std::move(replier));
   }
   state_.Write(request, parsed.op, EncodeCompactResult, std::move(replier));
-}
-
-void KvService::Erased() {
-  for (const Erasing& done : std::exchange(erasing_, {})) {
-    const std::string_view pieces[] = {done.response};
-    done.replier->Ok(pieces, done.served);
-  }
 }
 
 }  // namespace coppice::node

@@ -1,11 +1,8 @@
 #pragma once
 
 #include <memory>
-#include <string>
-#include <vector>
 
 #include "common/api/node.h"
-#include "common/node/ports.h"
 #include "common/node/requests/state_access.h"
 #include "common/node/services/method_table.h"
 
@@ -15,10 +12,8 @@ namespace coppice::node {
 // voter or learner. Thread: its loop's.
 class KvService {
  public:
-  KvService(StateAccess& state, CorePort& core) : state_(state), core_(core) {}
+  explicit KvService(StateAccess& state) : state_(state) {}
   void Register(MethodTable& table);
-  void Erased();  // CorePort::AwaitErased
-  bool idle() const { return erasing_.empty(); }
 
  private:
   void Range(const api::Request& request, std::unique_ptr<api::Replier> replier);
@@ -27,17 +22,7 @@ class KvService {
   void Txn(const api::Request& request, std::unique_ptr<api::Replier> replier);
   void Compact(const api::Request& request, std::unique_ptr<api::Replier> replier);
 
-  // A compaction that is done, and answered once its rows are gone.
-  struct Erasing {
-    std::unique_ptr<api::Replier> replier;
-    std::string response;
-    api::Served served;
-  };
-  class PhysicalReplier;
-
   StateAccess& state_;
-  CorePort& core_;
-  std::vector<Erasing> erasing_;
 };
 
 }  // namespace coppice::node

@@ -9,7 +9,6 @@
 #include "common/api/namespace/rewrite.h"
 #include "common/api/relayed.h"
 #include "common/api/wire/encode.h"
-#include "common/api/wire/parse.h"
 #include "common/base/coding.h"
 #include "common/base/mutant.h"
 #include "common/compat/previous_release.h"
@@ -19,11 +18,8 @@
 namespace coppice::node {
 namespace {
 
-using replica::Lessor;
-
 constexpr std::int64_t kTtlMax = 9'000'000'000;  // etcd's
 constexpr std::size_t kListedAtOnce = 1000;
-constexpr std::size_t kExpiredPerTurnMax = 1000;
 
 void EncodeGrant(const api::ResponseHeader& header, const mvcc::CommandResult& result,
                  std::string& out) {
@@ -97,24 +93,17 @@ bool IsRootLogin(const auth::Access& access) {
 
 }  // namespace
 
-LeaseService::LeaseService(io::Loop& loop, const Options& options, StateAccess& state,
-                           CorePort& core)
-    : options_(options), state_(state), core_(core), rng_(options.seed), turns_(loop, *this) {}
-
 void LeaseService::Register(MethodTable& table) {
   table.Add<&LeaseService::Grant>(api::Method::kLeaseGrant, *this);
   table.Add<&LeaseService::Revoke>(api::Method::kLeaseRevoke, *this);
-  table.Add<&LeaseService::KeepAlive>(api::Method::kLeaseKeepAlive, *this);
-  table.Add<&LeaseService::TimeToLive>(api::Method::kLeaseTimeToLive, *this);
+  table.Add<&LeaseService::KeepAlive>(api::Method::kLeaseKeepAlive, *this, Runs::kAtLeader);
+  table.Add<&LeaseService::TimeToLive>(api::Method::kLeaseTimeToLive, *this, Runs::kAtLeader);
   table.Add<&LeaseService::Leases>(api::Method::kLeaseLeases, *this);
 }
 
 // The entry has the final id and TTL: other nodes may have another election timeout.
-void LeaseService::Grant(const api::Request& request, std::unique_ptr<api::Replier> replier) {
-  etcdserverpb::LeaseGrantRequest parsed;
-  if (const Status status = api::ParseMessage(request.bytes, parsed); !status.ok()) {
-    return replier->FailNotProposed(status);
-  }
+void LeaseService::Grant(const api::Request& request, const pb::LeaseGrantRequest& parsed,
+                         std::unique_ptr<api::Replier> replier) {
   if (parsed.ttl() > kTtlMax) {
     return replier->FailNotProposed(api::ToStatus(api::EtcdError::kLeaseTtlTooLarge));
   }
@@ -129,27 +118,18 @@ void LeaseService::Grant(const api::Request& request, std::unique_ptr<api::Repli
   state_.Write(request, op, EncodeGrant, std::move(replier));
 }
 
-void LeaseService::Revoke(const api::Request& request, std::unique_ptr<api::Replier> replier) {
-  etcdserverpb::LeaseRevokeRequest parsed;
-  if (const Status status = api::ParseMessage(request.bytes, parsed); !status.ok()) {
-    return replier->FailNotProposed(status);
-  }
+void LeaseService::Revoke(const api::Request& request, const pb::LeaseRevokeRequest& parsed,
+                          std::unique_ptr<api::Replier> replier) {
   state_.Write(request, mvcc::LeaseRevokeOp{.id = parsed.id()}, EncodeRevoke, std::move(replier));
 }
 
-void LeaseService::KeepAlive(const api::Request& request, std::unique_ptr<api::Replier> replier) {
-  etcdserverpb::LeaseKeepAliveRequest parsed;
-  if (const Status status = api::ParseMessage(request.bytes, parsed); !status.ok()) {
-    return replier->Fail(status);
-  }
+void LeaseService::KeepAlive(const api::Request& request, const pb::LeaseKeepAliveRequest& parsed,
+                             std::unique_ptr<api::Replier> replier) {
   AskLessor({std::move(replier), request, parsed.id(), false});
 }
 
-void LeaseService::TimeToLive(const api::Request& request, std::unique_ptr<api::Replier> replier) {
-  etcdserverpb::LeaseTimeToLiveRequest parsed;
-  if (const Status status = api::ParseMessage(request.bytes, parsed); !status.ok()) {
-    return replier->Fail(status);
-  }
+void LeaseService::TimeToLive(const api::Request& request, const pb::LeaseTimeToLiveRequest& parsed,
+                              std::unique_ptr<api::Replier> replier) {
   AskLessor({std::move(replier), request, parsed.id(), parsed.keys()});
 }
 
@@ -173,7 +153,7 @@ void LeaseService::AskEtcd(Pending pending) {
   const mvcc::Error refusal = access.CheckLease(right, pending.id, note);
   if (refusal != mvcc::Error::kNone) return state_.Refuse(refusal, request, *pending.replier);
   const bool recent = mvcc::IsReadable(view.attachment) && view.fresh_as_of != 0 &&
-                      turns_.loop().now() - view.fresh_as_of < kCopyAgeMax;
+                      loop_.now() - view.fresh_as_of < kCopyAgeMax;
   if (renews && recent && !leases.empty()) {
     const auth::LeaseKeys keys = mvcc::LeaseKeysOf(view);
     std::string_view first;
@@ -187,7 +167,6 @@ void LeaseService::AskEtcd(Pending pending) {
 // First a read round, then the lessor.
 void LeaseService::AskLessor(Pending pending) {
   const api::Request request = pending.request;
-  if (!state_.facts()->is_leader) return state_.Forward(request, std::move(pending.replier));
   if (request.method == api::Method::kLeaseKeepAlive &&
       !state_.PermitLeases({&pending.id, 1}, request, pending.replier)) {
     return;
@@ -196,48 +175,39 @@ void LeaseService::AskLessor(Pending pending) {
   Question ask = [this, request, id = pending.id, keys = pending.keys](
                      const mvcc::ReadView& view, std::unique_ptr<api::Replier> replier,
                      const api::Served& /*served*/) {
-    Lessor::Question question;
-    question.loop = options_.loop;
-    question.id = id;
-    question.renew = request.method == api::Method::kLeaseKeepAlive;
+    const bool renew = request.method == api::Method::kLeaseKeepAlive;
     if (mvcc::IsAttached(view.attachment)) return AskEtcd({std::move(replier), request, id, keys});
-    if (question.renew) {
+    if (renew) {
       const mvcc::Error refusal = state_.AccessOf(view, request)
                                       .CheckLease(auth::Right::kWrite, id, mvcc::LeaseKeysOf(view));
       if (refusal != mvcc::Error::kNone) return state_.Refuse(refusal, request, *replier);
     }
-    question.confirmed_at = view.fresh_as_of;
-    question.deadline = request.deadline;
-    question.token = pending_.Add({std::move(replier), request, id, keys});
-    questions_.push_back(question);
-    turns_.Now();
+    const LeaseQuestion question{{}, id, renew, view.fresh_as_of, request.deadline};
+    auto answered = [this, id, keys](const LeaseAnswer& answer, const api::Request& original,
+                                     std::unique_ptr<api::Replier> to) {
+      Answered({std::move(to), original, id, keys}, answer);
+    };
+    state_.core().Call<LeaseAnswer>(question, request, std::move(replier), answered);
   };
   state_.Read(Strict(request), std::move(ask), std::move(pending.replier));
 }
 
-void LeaseService::Answered(const std::vector<Lessor::Answer>& answers) {
-  for (const Lessor::Answer& answer : answers) {
-    Pending pending = pending_.Take(answer.token);
-    if (pending.replier == nullptr) continue;
-    if (answer.kind == Lessor::Answer::Kind::kAskAgain) {
-      options_.node->Serve(pending.request, std::move(pending.replier));
-      continue;
-    }
-    if (pending.request.method == api::Method::kLeaseTimeToLive) {
-      ReplyTimeToLive(std::move(pending), answer);
-      continue;
-    }
-    std::string bytes;  // a TTL of 0: the lease is gone
-    const bool lives = answer.kind == Lessor::Answer::Kind::kLives;
-    api::EncodeLease(HeaderOf(*state_.facts(), state_.view()), pending.id, lives ? answer.ttl : 0,
-                     bytes);
-    const std::string_view piece = bytes;
-    pending.replier->Ok({&piece, 1}, ServedBy(*state_.facts()));
+void LeaseService::Answered(Pending pending, const LeaseAnswer& answer) {
+  if (answer.kind == LeaseAnswer::Kind::kAskAgain) {
+    return state_.Retry(pending.request, std::move(pending.replier));
   }
+  if (pending.request.method == api::Method::kLeaseTimeToLive) {
+    return ReplyTimeToLive(std::move(pending), answer);
+  }
+  std::string bytes;  // a TTL of 0: the lease is gone
+  const bool lives = answer.kind == LeaseAnswer::Kind::kLives;
+  api::EncodeLease(HeaderOf(*state_.facts(), state_.view()), pending.id, lives ? answer.ttl : 0,
+                   bytes);
+  ReplyBytes(*pending.replier, bytes, ServedBy(*state_.facts()));
 }
 
-void LeaseService::ReplyTimeToLive(Pending pending, const Lessor::Answer& answer) {
-  const bool lives = answer.kind == Lessor::Answer::Kind::kLives;
+void LeaseService::ReplyTimeToLive(Pending pending, const LeaseAnswer& answer) {
+  const bool lives = answer.kind == LeaseAnswer::Kind::kLives;
   std::string end;
   PutIntField(end, 2, static_cast<std::uint64_t>(pending.id));
   PutIntField(end, 3, static_cast<std::uint64_t>(lives ? answer.remaining : -1));
@@ -255,8 +225,7 @@ void LeaseService::ReplyTimeToLive(Pending pending, const Lessor::Answer& answer
     std::string bytes;
     api::EncodeHeaderOnly(HeaderOf(*state_.facts(), state_.view()), bytes);
     bytes += end;
-    const std::string_view piece = bytes;
-    return pending.replier->Ok({&piece, 1}, ServedBy(*state_.facts()));
+    return ReplyBytes(*pending.replier, bytes, ServedBy(*state_.facts()));
   }
   // There may be any number of keys.
   Survey list = [end, id = pending.id, actor = ActorOf(pending.request)](
@@ -324,14 +293,6 @@ void LeaseService::ListEtcds(const api::Request& request, std::unique_ptr<api::R
 
 mvcc::Actor LeaseService::ActorOf(const api::Request& request) {
   return state_.authenticator().ActorOf(state_.view().rules.get(), request.principal);
-}
-
-void LeaseService::OnTurn(Time now) {
-  if (!questions_.empty()) core_.AskLessor(std::exchange(questions_, {}));
-  for (std::size_t i = 0; i < kExpiredPerTurnMax && pending_.NextDeadline() <= now; ++i) {
-    pending_.TakeExpired(now).replier->Fail(api::ToStatus(api::EtcdError::kTimeout));
-  }
-  turns_.At(pending_.NextDeadline());
 }
 
 }  // namespace coppice::node

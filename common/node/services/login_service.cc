@@ -40,15 +40,11 @@ struct LoginService::Attempt {
 
 void LoginService::Register(MethodTable& table) {
   table.Add<&LoginService::Authenticate>(api::Method::kAuthenticate, *this);
-  table.Add<&LoginService::SessionsUsed>(api::Method::kSessionsUsed, *this);
+  table.Add<&LoginService::SessionsUsed>(api::Method::kSessionsUsed, *this, Runs::kAtLeader);
 }
 
-void LoginService::Authenticate(const api::Request& request,
+void LoginService::Authenticate(const api::Request& request, const pb::AuthenticateRequest& parsed,
                                 std::unique_ptr<api::Replier> replier) {
-  etcdserverpb::AuthenticateRequest parsed;
-  if (const Status status = api::ParseMessage(request.bytes, parsed); !status.ok()) {
-    return replier->Fail(status);
-  }
   const auto attempt = std::make_shared<Attempt>(
       Attempt{parsed.name().substr(0, auth::kNameBytesMax + 1),
               parsed.password().substr(0, kComparedPasswordBytes), api::ActivityOf(request)});
@@ -175,12 +171,11 @@ StatusOr<std::string> LoginService::NewSimpleToken(const Attempt& attempt,
 
 void LoginService::SessionsUsed(const api::Request& request,
                                 std::unique_ptr<api::Replier> replier) {
-  if (!state_.facts()->is_leader) return state_.Forward(request, std::move(replier));
   std::vector<std::uint64_t> sessions;
   if (!auth::DecodeSessionIds(request.bytes, sessions)) {
     return replier->Fail(api::Malformed("list of sessions"));
   }
-  core_.SessionsUsed(std::move(sessions));
+  state_.core().Send(SessionsInUse{std::move(sessions)});
   replier->Ok({}, ServedBy(*state_.facts()));
 }
 

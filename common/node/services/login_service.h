@@ -5,7 +5,6 @@
 
 #include "absl/container/flat_hash_set.h"
 #include "common/api/node.h"
-#include "common/node/ports.h"
 #include "common/node/requests/password_work.h"
 #include "common/node/requests/state_access.h"
 #include "common/node/services/method_table.h"
@@ -19,15 +18,16 @@ namespace coppice::node {
 // it also takes the nodes' reports of tokens in use. Thread: its I/O loop's.
 class LoginService {
  public:
-  LoginService(StateAccess& state, CorePort& core, PasswordWork& work, process::Host* host)
-      : state_(state), core_(core), work_(work), host_(host) {}
+  LoginService(StateAccess& state, PasswordWork& work, process::Host* host)
+      : state_(state), work_(work), host_(host) {}
   void Register(MethodTable& table);
 
  private:
   struct Attempt;
   using AttemptPtr = std::shared_ptr<Attempt>;
 
-  void Authenticate(const api::Request& request, std::unique_ptr<api::Replier> replier);
+  void Authenticate(const api::Request& request, const pb::AuthenticateRequest& parsed,
+                    std::unique_ptr<api::Replier> replier);
   void AskEtcd(const api::Request& request, const AttemptPtr& attempt, const auth::Rules& rules,
                std::unique_ptr<api::Replier> replier);
   void Verify(const AttemptPtr& attempt, const auth::Rules& rules,
@@ -38,7 +38,6 @@ class LoginService {
   void SessionsUsed(const api::Request& request, std::unique_ptr<api::Replier> replier);
 
   StateAccess& state_;
-  CorePort& core_;
   PasswordWork& work_;
   process::Host* const host_;
   std::string digest_key_;                       // drawn at the first login

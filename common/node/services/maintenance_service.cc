@@ -9,7 +9,6 @@
 
 #include "common/api/errors.h"
 #include "common/api/wire/encode.h"
-#include "common/api/wire/parse.h"
 #include "common/base/version.h"
 #include "common/mvcc/quota.h"
 #include "common/node/condition_views.h"
@@ -52,10 +51,6 @@ void EncodeAlarmResult(const api::ResponseHeader& header, const mvcc::CommandRes
 
 }  // namespace
 
-MaintenanceService::~MaintenanceService() {
-  if (timer_ != 0) loop_.Cancel(timer_);
-}
-
 void MaintenanceService::Register(MethodTable& table) {
   table.Add<&MaintenanceService::Alarm>(api::Method::kAlarm, *this);
   table.Add<&MaintenanceService::ReportStatus>(api::Method::kStatus, *this);
@@ -70,7 +65,9 @@ void MaintenanceService::ReportStatus(const api::Request& /*request*/,
   etcdserverpb::StatusResponse response;
   FillHeader(facts, view, *response.mutable_header());
   response.set_version(std::string(kEtcdVersion));
-  if (loop_.now() >= measured_at_ + kSecond) {  // RocksDB takes its time to say it
+  // RocksDB takes its time to say it.
+  if (loop_.now() >= measured_at_ + kSecond || defragmentations_ != facts.defragmentations) {
+    defragmentations_ = facts.defragmentations;
     measured_at_ = loop_.now();
     disk_bytes_ = static_cast<std::int64_t>(state_.store().DiskBytes());
   }
@@ -79,7 +76,7 @@ void MaintenanceService::ReportStatus(const api::Request& /*request*/,
   // Tools read the difference as space that only a defragmentation frees. RocksDB needs none.
   response.set_dbsizeinuse(response.dbsize());
   response.set_leader(facts.leader.value());
-  response.set_raftindex(std::max(core_.commit(), view.applied).value());
+  response.set_raftindex(std::max(core_.commit().local, view.applied).value());
   response.set_raftappliedindex(view.applied.value());
   response.set_raftterm(facts.term.value());
   response.set_islearner(IsAnyLearner(facts));
@@ -115,11 +112,8 @@ bool MaintenanceService::AdmitAlarm(NodeId id) {
   return true;
 }
 
-void MaintenanceService::Alarm(const api::Request& request, std::unique_ptr<api::Replier> replier) {
-  etcdserverpb::AlarmRequest parsed;
-  if (const Status status = api::ParseMessage(request.bytes, parsed); !status.ok()) {
-    return replier->FailNotProposed(status);
-  }
+void MaintenanceService::Alarm(const api::Request& request, const pb::AlarmRequest& parsed,
+                               std::unique_ptr<api::Replier> replier) {
   // proto3 lets any number through, and an entry that cannot be read would stop every replica.
   const bool known = etcdserverpb::AlarmType_IsValid(parsed.alarm());
   if ((!known && parsed.action() == etcdserverpb::AlarmRequest::ACTIVATE) ||
@@ -167,18 +161,13 @@ void MaintenanceService::Alarm(const api::Request& request, std::unique_ptr<api:
     }
     Reply(*to, response, served);
   };
-  api::Request read = request;
-  read.consistency.mode = ReadMode::kLinearizable;
-  state_.Read(read, std::move(answer), std::move(replier));
+  state_.AfterRound(request, std::move(answer), std::move(replier));
 }
 
 // As etcd: only at the leader, only to a voting member, and answered once that one leads.
 void MaintenanceService::MoveLeader(const api::Request& request,
+                                    const pb::MoveLeaderRequest& parsed,
                                     std::unique_ptr<api::Replier> replier) {
-  etcdserverpb::MoveLeaderRequest parsed;
-  if (const Status status = api::ParseMessage(request.bytes, parsed); !status.ok()) {
-    return replier->Fail(status);
-  }
   const Facts& facts = *state_.facts();
   if (IsAnyLearner(facts))
     return replier->Fail(api::ToStatus(api::EtcdError::kNotSupportedForLearner));
@@ -189,53 +178,21 @@ void MaintenanceService::MoveLeader(const api::Request& request,
     return replier->Fail(api::ToStatus(api::EtcdError::kBadLeaderTransferee));
   }
   if (to == facts.node) return replier->Ok({}, ServedBy(facts));  // etcd's has no header
-  if (moves_.size() >= kWaitingMax) return replier->Fail(TooMany());
-  moves_.Add({to, std::move(replier), request});
-  ArmTimer();
-  core_.MoveLeader(to);
-}
-
-void MaintenanceService::ArmTimer() {
-  if (timer_ != 0) loop_.Cancel(std::exchange(timer_, 0));
-  if (moves_.NextDeadline() == kNever) return;
-  timer_ = loop_.RunAt(moves_.NextDeadline(), [this] {
-    timer_ = 0;
-    while (moves_.NextDeadline() <= loop_.now()) {
-      moves_.TakeExpired(loop_.now()).replier->Fail(api::ToStatus(api::EtcdError::kTimeout));
-    }
-    ArmTimer();
-  });
-}
-
-// Answers the moves to the voter that leads now.
-void MaintenanceService::LeaderChanged() {
-  const Facts& facts = *state_.facts();
-  PendingRequests<Move> moves;
-  std::swap(moves, moves_);
-  while (moves.size() > 0) {
-    Move move = moves.TakeExpired(kNever);
-    if (facts.leader == move.to) {
-      move.replier->Ok({}, ServedBy(facts));
-    } else {
-      moves_.Add(std::move(move));
-    }
-  }
-  ArmTimer();
+  if (state_.core().waiting<TransferLeadership>() >= kWaitingMax) return replier->Fail(TooMany());
+  state_.core().CallUntil(
+      TransferLeadership{to}, request, std::move(replier),
+      [this, to] { return state_.facts()->leader == to; },
+      [this](api::Replier& client) { client.Ok({}, ServedBy(*state_.facts())); });
 }
 
 void MaintenanceService::Defragment(const api::Request& /*request*/,
                                     std::unique_ptr<api::Replier> replier) {
-  if (defragments_.size() >= kWaitingMax) return replier->Fail(TooMany());
-  defragments_.push_back(std::move(replier));
-  core_.Defragment();
-}
-
-void MaintenanceService::Defragmented(const Status& status) {
-  measured_at_ = -kSecond;  // the next Status shows the new size
-  const api::Served served = ServedBy(*state_.facts());
-  for (const auto& replier : std::exchange(defragments_, {})) {
-    status.ok() ? replier->Ok({}, served) : replier->Fail(status);  // etcd's has no header
-  }
+  if (state_.core().waiting<DefragmentStore>() >= kWaitingMax) return replier->Fail(TooMany());
+  auto ended = [this](const Completion& done, auto&, std::unique_ptr<api::Replier> to) {
+    if (!done.status.ok()) return to->Fail(done.status);
+    to->Ok({}, ServedBy(*state_.facts()));  // etcd's has no header
+  };
+  state_.core().Call<Completion>(DefragmentStore{}, /*no deadline*/ {}, std::move(replier), ended);
 }
 
 }  // namespace coppice::node

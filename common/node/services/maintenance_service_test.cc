@@ -69,7 +69,7 @@ TEST_F(MaintenanceTest, OnlySoManyWaitForWhatEndsInOneTurn) {
   move.set_targetid(kFollower.value());
   EXPECT_EQ(Refused(api::Method::kMoveLeader, move.SerializeAsString(), 1500), 500U);
   EXPECT_EQ(Refused(api::Method::kDefragment, "", 1500), 500U);
-  node.maintenance().Defragmented(OkStatus());
+  node.state().core().Complete({Completion{std::get<DefragmentStore>(core.requests.back()).call}});
   EXPECT_EQ(Refused(api::Method::kDefragment, "", 1), 0U);
 }
 

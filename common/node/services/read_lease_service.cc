@@ -23,20 +23,6 @@ StatusOr<mvcc::ReadLeaseOp> ParsePrefixChange(mvcc::ReadLeaseOp::Kind kind,
   return mvcc::ReadLeaseOp{kind, message.prefix()};
 }
 
-StatusOr<mvcc::ReadLeaseOp> ParseReadLeaseChange(const api::Request& request) {
-  using Kind = mvcc::ReadLeaseOp::Kind;
-  if (request.method == api::Method::kReadLeaseAdd) {
-    return ParsePrefixChange<coppice::ReadLeaseAddRequest>(Kind::kAdd, request.bytes);
-  }
-  if (request.method == api::Method::kReadLeaseRemove) {
-    return ParsePrefixChange<coppice::ReadLeaseRemoveRequest>(Kind::kRemove, request.bytes);
-  }
-  coppice::ReadLeaseSetDurationRequest message;
-  COPPICE_RETURN_IF_ERROR(api::ParseMessage(request.bytes, message));
-  const std::int64_t ms = std::clamp<std::int64_t>(message.duration_ms(), 0, kNever / kMillisecond);
-  return mvcc::ReadLeaseOp{Kind::kSetDuration, {}, ms * kMillisecond};
-}
-
 void EncodeReadLeaseChange(const api::ResponseHeader& /*header*/,
                            const mvcc::CommandResult& /*result*/, std::string& /*out*/) {}
 
@@ -69,25 +55,32 @@ coppice::ReadLeaseListResponse ListReadLeases(const Facts& facts) {
 void ReadLeaseService::Register(MethodTable& table) {
   for (const api::Method method : {api::Method::kReadLeaseAdd, api::Method::kReadLeaseRemove,
                                    api::Method::kReadLeaseSetDuration}) {
-    table.Add<&ReadLeaseService::Change>(method, *this);
+    table.Add<&ReadLeaseService::Change>(method, *this, Runs::kAtLeader);
   }
-  table.Add<&ReadLeaseService::List>(api::Method::kReadLeaseList, *this);
+  table.Add<&ReadLeaseService::List>(api::Method::kReadLeaseList, *this, Runs::kAtLeader);
 }
 
-void ReadLeaseService::AfterRound(api::Request request, Question question,
-                                  std::unique_ptr<api::Replier> replier) {
-  if (!state_.facts()->is_leader) return state_.Forward(request, std::move(replier));
-  request.consistency.mode = ReadMode::kLinearizable;
-  state_.Read(request, std::move(question), std::move(replier));
+StatusOr<mvcc::ReadLeaseOp> ReadLeaseService::Parse(const api::Request& request) {
+  using Kind = mvcc::ReadLeaseOp::Kind;
+  if (request.method == api::Method::kReadLeaseAdd) {
+    return ParsePrefixChange<coppice::ReadLeaseAddRequest>(Kind::kAdd, request.bytes);
+  }
+  if (request.method == api::Method::kReadLeaseRemove) {
+    return ParsePrefixChange<coppice::ReadLeaseRemoveRequest>(Kind::kRemove, request.bytes);
+  }
+  coppice::ReadLeaseSetDurationRequest message;
+  COPPICE_RETURN_IF_ERROR(api::ParseMessage(request.bytes, message));
+  const std::int64_t ms = std::clamp<std::int64_t>(message.duration_ms(), 0, kNever / kMillisecond);
+  return mvcc::ReadLeaseOp{Kind::kSetDuration, {}, ms * kMillisecond};
 }
 
-void ReadLeaseService::Change(const api::Request& request, std::unique_ptr<api::Replier> replier) {
-  StatusOr<mvcc::ReadLeaseOp> op = ParseReadLeaseChange(request);
-  if (!op.ok()) return replier->FailNotProposed(op.status());
-  Question propose = [this, request, op = *std::move(op)](
-                         const mvcc::ReadView&, std::unique_ptr<api::Replier> to,
-                         const api::Served&) { Propose(request, op, std::move(to)); };
-  AfterRound(request, std::move(propose), std::move(replier));
+void ReadLeaseService::Change(const api::Request& request, const mvcc::ReadLeaseOp& op,
+                              std::unique_ptr<api::Replier> replier) {
+  Question propose = [this, request, op](const mvcc::ReadView&, std::unique_ptr<api::Replier> to,
+                                         const api::Served&) {
+    Propose(request, op, std::move(to));
+  };
+  state_.AfterRound(request, std::move(propose), std::move(replier));
 }
 
 void ReadLeaseService::Propose(const api::Request& request, const mvcc::ReadLeaseOp& op,
@@ -105,7 +98,7 @@ void ReadLeaseService::List(const api::Request& request, std::unique_ptr<api::Re
                            const api::Served&) {
     Reply(*to, ListReadLeases(*state_.facts()), ServedBy(*state_.facts()));
   };
-  AfterRound(request, std::move(answer), std::move(replier));
+  state_.AfterRound(request, std::move(answer), std::move(replier));
 }
 
 }  // namespace coppice::node

@@ -16,13 +16,14 @@ class ReadLeaseService {
  public:
   explicit ReadLeaseService(StateAccess& state) : state_(state) {}
   void Register(MethodTable& table);
+  static StatusOr<mvcc::ReadLeaseOp> Parse(const api::Request& request);
 
  private:
-  void Change(const api::Request& request, std::unique_ptr<api::Replier> replier);
+  void Change(const api::Request& request, const mvcc::ReadLeaseOp& op,
+              std::unique_ptr<api::Replier> replier);
   void Propose(const api::Request& request, const mvcc::ReadLeaseOp& op,
                std::unique_ptr<api::Replier> replier);
   void List(const api::Request& request, std::unique_ptr<api::Replier> replier);
-  void AfterRound(api::Request request, Question question, std::unique_ptr<api::Replier> replier);
 
   StateAccess& state_;
 };

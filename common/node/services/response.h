@@ -52,12 +52,13 @@ inline Status WhyNoState(const Facts& facts) {
                       "wait, or stop it and run `coppicectl snapshot save --data-dir=DIR FILE`");
 }
 
+inline void ReplyBytes(api::Replier& replier, std::string_view bytes, const api::Served& served) {
+  replier.Ok({&bytes, 1}, served);
+}
+
 template <typename Message>
 void Reply(api::Replier& replier, const Message& message, const api::Served& served) {
-  std::string bytes;
-  message.SerializeToString(&bytes);
-  const std::string_view piece = bytes;
-  replier.Ok({&piece, 1}, served);
+  ReplyBytes(replier, message.SerializeAsString(), served);
 }
 
 }  // namespace coppice::node

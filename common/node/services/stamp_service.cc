@@ -14,6 +14,7 @@
 #include "common/base/coding.h"
 #include "common/base/version.h"
 #include "common/mvcc/stamps/stamp_reader.h"
+#include "common/node/services/response.h"
 #include "coppice.pb.h"
 
 namespace coppice::node {
@@ -37,13 +38,6 @@ class ThenReplier final : public api::ForwardingReplier {
  private:
   const Next next_;
 };
-
-void ReplyWithMessage(const google::protobuf::MessageLite& message, api::Replier& replier,
-                      const api::Served& served) {
-  const std::string bytes = message.SerializeAsString();
-  const std::string_view piece = bytes;
-  replier.Ok({&piece, 1}, served);
-}
 
 api::Request AsLinearizable(api::Request request) {
   request.consistency.mode = ReadMode::kLinearizable;
@@ -160,7 +154,7 @@ void StampService::Located(const SearchPtr& search, std::unique_ptr<api::Replier
   if (position.kind == mvcc::TimePosition::Kind::kFinal || search->parsed.lower_bound()) {
     coppice::RevisionAtResponse response;
     response.set_revision(position.revision);
-    return ReplyWithMessage(response, *replier, served);
+    return Reply(*replier, response, served);
   }
   if (position.kind != mvcc::TimePosition::Kind::kOpen) {
     return replier->Fail(WhyNoRevision(position));

@@ -151,8 +151,7 @@ void StateSender::Read(const StateQuestion& question, std::unique_ptr<api::Repli
 void StateSender::SendHead(const StatePart& head, api::Replier& replier) {
   std::string bytes;
   BeginStatePart(head, bytes);
-  const std::string_view piece = bytes;
-  replier.Ok({&piece, 1}, ServedBy(*state_.facts()));
+  ReplyBytes(replier, bytes, ServedBy(*state_.facts()));
 }
 
 // Drops the transfer that is least likely to continue, if any is unlikely to.

@@ -22,6 +22,8 @@
 
 namespace coppice::node {
 
+class EventFeed;
+
 // WatchService sends changes of keys to the clients and proxies that watch them on one io loop of a
 // voter or learner, from the hub, and from history if they are behind.
 // Thread: its io loop's.
@@ -45,6 +47,7 @@ class WatchService final : public links::WatchServer,
     replica::OnCompacted on_compacted{};
     const mvcc::WatchMemory* watch_memory = nullptr;
     std::function<std::string()> history{};  // as in api::WatchEdgeOptions
+    std::shared_ptr<EventFeed> feed{};       // ReplicaCore::event_feed
   };
 
   WatchService(io::Loop& loop, Options options, mvcc::Store& store, CorePort& core,

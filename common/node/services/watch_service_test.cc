@@ -16,7 +16,7 @@ class WatchServiceTest : public testing::Test {
   WatchServiceTest()
       : store(*mvcc::Store::Open(std::make_unique<mvcc::MemoryEngine>(), {})),
         state(loop, {}, *store, core, forwarder),
-        watches(loop, {}, *store, core, state) {
+        watches(loop, WithFeed(), *store, core, state) {
     SetHasState(true);
     Watch(connection, 1);
     Turn();
@@ -63,12 +63,18 @@ class WatchServiceTest : public testing::Test {
     return out.events;
   }
 
+  WatchService::Options WithFeed() const {
+    WatchService::Options options;
+    options.feed = feed;
+    return options;
+  }
   // Returns whether a put wakes the loop.
-  bool Push(const std::string& key) { return core.feed->Push(1, Put("v", key)).any(); }
+  bool Push(const std::string& key) { return feed->Push(1, Put("v", key)).any(); }
 
   io::Loop loop{"test"};
   std::unique_ptr<mvcc::Store> store;
-  NoCore core{std::make_shared<EventFeed>(1)};
+  std::shared_ptr<EventFeed> feed = std::make_shared<EventFeed>(1);
+  NoCore core;
   NoForwarder forwarder;
   NotingConnection connection;
   StateAccess state;

@@ -123,12 +123,16 @@ struct TestLog final : Log {
 };
 
 struct NoIo final : IoPort {
+  static constexpr std::uint64_t kErase = 1;  // the token of AwaitErased
   void ServeAsked(int /*slot*/) override {}
   void ViewPublished(Revision /*revision*/,
                      const std::vector<mvcc::EventBatchPtr>& /*events*/) override {}
   void WritesDone(std::vector<WriteOutcome> /*outcomes*/) override {}
-  void Defragmented(const Status& /*status*/) override { ++defragmented; }
-  void Erased() override { ++erased; }
+  void Complete(const std::vector<CoreReply>& replies) override {
+    for (const CoreReply& reply : replies) {
+      ++(CallOf(reply).token == kErase ? erased : defragmented);
+    }
+  }
   void FactsChanged(const FactsPtr& /*facts*/) override {}
   int erased = 0;
   int defragmented = 0;

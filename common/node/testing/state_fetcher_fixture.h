@@ -90,7 +90,7 @@ class StateFetcherTest : public testing::Test, public api::Node, public io::Turn
     const std::string bytes = EncodeStateQuestion(question);
     api::Request passed = request;
     passed.bytes = bytes;
-    methods_.Handle(passed, std::move(replier));
+    methods_.Handle(state_, passed, std::move(replier));
   }
   // The fetcher gets only the turns that it asks for.
   void OnTurn(Time now) override {
@@ -158,7 +158,7 @@ class StateFetcherTest : public testing::Test, public api::Node, public io::Turn
     api::Request request;
     request.method = api::Method::kState;
     request.bytes = bytes;
-    methods_.Handle(request, std::make_unique<TestReplier>(client));
+    methods_.Handle(state_, request, std::make_unique<TestReplier>(client));
     while (client.answers == 0) Step();
     while (client.source && client.source->Take(client.body) == api::PartSource::Next::kMore) {
     }

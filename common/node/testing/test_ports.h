@@ -16,7 +16,6 @@ namespace coppice::node {
 
 // A core that does nothing, for tests of what is asked of it.
 struct NoCore final : CorePort {
-  explicit NoCore(std::shared_ptr<EventFeed> its_feed = nullptr) : feed(std::move(its_feed)) {}
   void ReadsWait(int /*loop*/, int /*slot*/, Micros its_paused, Micros its_slack) override {
     ++rounds;
     paused = its_paused;
@@ -29,23 +28,16 @@ struct NoCore final : CorePort {
   void Withdraw(int /*loop*/, std::vector<std::uint64_t> tokens) override {
     withdrawn.insert(withdrawn.end(), tokens.begin(), tokens.end());
   }
-  void MoveLeader(NodeId /*to*/) override { ++orders; }
-  void ChangeMembers(MemberQuestion /*question*/) override { ++orders; }
-  void Defragment() override { ++orders; }
-  void AskEtcd(std::vector<EtcdQuestion> /*questions*/) override { ++orders; }
-  void AwaitErased() override { ++awaited; }
+  void Submit(int /*loop*/, std::vector<CoreRequest> batch) override {
+    for (CoreRequest& request : batch) requests.push_back(std::move(request));
+  }
   void WantEvents(int /*loop*/, bool wants) override { wanted = wants; }
-  void AskLessor(std::vector<replica::Lessor::Question> /*questions*/) override {}
-  void Renewals(int /*loop*/, replica::RenewBundle /*bundle*/) override {}
-  std::shared_ptr<EventFeed> event_feed() override { return feed; }
-  std::shared_ptr<EventFeed> feed;
   bool wanted = false;
-  int awaited = 0;
-  int orders = 0;
   Micros paused = 0;  // of the last round
   Micros slack = 0;   // likewise
   int rounds = 0;
   int leases_wanted = 0;
+  std::vector<CoreRequest> requests;
   std::vector<WriteIntent> proposed;
   std::vector<std::uint64_t> withdrawn;
 };

@@ -20,11 +20,11 @@ void LeaseAgent::SetList(LeasedPrefixesPtr list) {
   reads_ = totals_ = {};
 }
 
-void LeaseAgent::Observe(Time now, const LeaseAuthority::LogState& log) {
-  if (log.leads != authority_.leads()) totals_ = {};
+void LeaseAgent::SetIssuer(Time now, const LeaseIssuer* issuer) {
+  issuer_ = issuer;
+  totals_ = {};
   // A new leader replaces the report of its earlier term, even if no node reads now.
-  if (log.leads && !authority_.leads() && !list_->ranges.empty()) ask_at_ = now;
-  authority_.Observe(now, log, list_);
+  if (leads() && !list_->ranges.empty()) ask_at_ = now;
 }
 
 void LeaseAgent::Receive(Time now, const ToHolder& message) {
@@ -38,7 +38,7 @@ void LeaseAgent::Drain() {
 }
 
 void LeaseAgent::Step(Time now, const Input& in, Output& out) {
-  const PrefixSet written = in.awaited | authority_.proposing();
+  const PrefixSet written = leads() ? issuer_->written() : 0;
   holder_.Drop(written);
   const auto lend = [&] {
     const PrefixSet recall = written | holder_.recalled();
@@ -46,7 +46,7 @@ void LeaseAgent::Step(Time now, const Input& in, Output& out) {
   };
   lend();
   const PrefixSet wanted = draining_ ? 0 : in.read_here | grantor_.wanted();
-  if (authority_.leads()) {
+  if (leads()) {
     CreateLeases(now, wanted & ~written, in.confirmed_at);
     lend();
   }
@@ -60,7 +60,7 @@ void LeaseAgent::Step(Time now, const Input& in, Output& out) {
 
 void LeaseAgent::CreateLeases(Time now, PrefixSet wanted, Time confirmed_at) {
   ForEachSlot(wanted, [&](std::size_t slot) {
-    const ReadLease lease = authority_.Create(now, slot, confirmed_at);
+    const ReadLease lease = issuer_->Create(now, slot, confirmed_at);
     const Time present = holder_.leases()[slot].validity.UsableUntil();
     if (lease.validity.UsableUntil() >= present + list_->duration / kExtensionsPerDuration) {
       holder_.Adopt(slot, lease);
@@ -76,7 +76,7 @@ void LeaseAgent::Ask(Time now, PrefixSet wanted, PrefixSet read_here, Output& ou
     uses[slot].AddHolders({slot, 1, {self_}});
   });
   grantor_.ReportUse(uses);
-  if (authority_.leads()) return Report(uses, out);
+  if (leads()) return Report(uses, out);
   ReadLeaseRequest request{holder_.NextRequest(now), list_->version};
   ForEachSlot(wanted, [&](std::size_t slot) {
     request.wanted.push_back(std::move(uses[slot]));
@@ -94,18 +94,13 @@ void LeaseAgent::Report(const PrefixUses& uses, Output& out) {
   }
 }
 
-Time LeaseAgent::NextDeadline(Time now) const {
-  const Time opens_at = authority_.leads() ? authority_.ClosedUntil() : kNever;
-  return std::min({ask_at_, grantor_.NextDeadline(), opens_at > now ? opens_at : kNever});
+Time LeaseAgent::NextDeadline() const {
+  return std::min(ask_at_, grantor_.NextDeadline());
 }
 
 Time LeaseAgent::UsableUntil(std::size_t slot, Index applied) const {
   const ReadLease& lease = holder_.leases()[slot];
   return applied >= lease.index ? lease.validity.UsableUntil() : 0;
-}
-
-PrefixSet LeaseAgent::Writable(Time now) const {
-  return now < authority_.ClosedUntil() ? 0 : ~grantor_.lent();
 }
 
 }  // namespace coppice::replica

@@ -12,9 +12,18 @@
 #include "common/replica/read_lease/holder.h"
 #include "common/replica/read_lease/messages.h"
 #include "common/replica/read_lease/prefixes.h"
-#include "voter/leader/authority.h"
 
 namespace coppice::replica {
+
+// LeaseIssuer is the source of leases at the leader. It exists for one term.
+class LeaseIssuer {
+ public:
+  virtual ~LeaseIssuer() = default;
+  // Returns a default lease if none may be created now. `confirmed_at` is ReadGate::fresh_as_of.
+  virtual ReadLease Create(Time now, std::size_t slot, Time confirmed_at) const = 0;
+  // The prefixes of the writes that are held back or about to be proposed.
+  virtual PrefixSet written() const = 0;
+};
 
 // LeaseAgent runs the read lease protocol at one voter or learner
 // (docs/internals/adr/0038-read-leases.md). Every node holds leases for itself and its children. It
@@ -23,7 +32,6 @@ class LeaseAgent {
  public:
   struct Input {
     PrefixSet read_here = 0;  // by this node's own clients, recently
-    PrefixSet awaited = 0;    // by writes that the leader holds back
     Time confirmed_at = 0;    // ReadGate::fresh_as_of
   };
   // Readers must stop using what UsableUntil no longer covers before these are sent.
@@ -37,7 +45,7 @@ class LeaseAgent {
   explicit LeaseAgent(NodeId self) : self_(self) {}
 
   void SetList(LeasedPrefixesPtr list);
-  void Observe(Time now, const LeaseAuthority::LogState& log);
+  void SetIssuer(Time now, const LeaseIssuer* issuer);  // null unless this node leads
   void Receive(Time now, const ToHolder& message);
   void Receive(Time now, FromChild from) { grantor_.Receive(now, *list_, std::move(from)); }
   void CountReads(const PrefixUse& reads) { reads_[reads.slot].AddReads(reads); }
@@ -48,17 +56,15 @@ class LeaseAgent {
   bool drained() const { return holder_.recalled() == 0; }
 
   void Step(Time now, const Input& in, Output& out);
-  Time NextDeadline(Time now) const;
+  Time NextDeadline() const;
 
   // Until when the lease of that slot lets this node serve reads, having applied `applied`.
   Time UsableUntil(std::size_t slot, Index applied) const;
-  // At the leader: the prefixes that a write may touch now. The next Step, which must come before
-  // the write is proposed, ends the leader's own lease.
-  PrefixSet Writable(Time now) const;
+  // No write may touch these. For any other, a Step must first end the leader's own lease.
+  PrefixSet lent() const { return grantor_.lent(); }
   PrefixSet held() const { return holder_.held(); }
   PrefixSet wanted() const { return asked_for_; }
-  LeaseAuthority& authority() { return authority_; }
-  const LeaseAuthority& authority() const { return authority_; }
+  bool leads() const { return issuer_ != nullptr; }
 
  private:
   void CreateLeases(Time now, PrefixSet wanted, Time confirmed_at);
@@ -69,7 +75,7 @@ class LeaseAgent {
   LeasedPrefixesPtr list_ = std::make_shared<const LeasedPrefixes>();
   LeaseHolder holder_;
   LeaseGrantor grantor_;
-  LeaseAuthority authority_;
+  const LeaseIssuer* issuer_ = nullptr;
   PrefixSet asked_for_ = 0;
   Time ask_at_ = kNever;
   PrefixSet held_lately_ = 0;  // since the last request

@@ -53,7 +53,7 @@ using RegistryChangesPtr = std::shared_ptr<const RegistryChanges>;
 
 // Registry lists the nodes of the cluster: voters, learners and proxies, the same on every node
 // (common/replica/README.md, "Registry"). Kept under "registry/" in the store's meta, outside
-// revisions and HashKV; renewals are not in it (registry_keeper.h).
+// revisions and HashKV; renewals are not in it (registry_renewer.h).
 //
 // Rules, the same on each node because they see the entries alone:
 // - a banned id is refused, for ever, with the reason that the ban names;

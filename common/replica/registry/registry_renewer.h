@@ -3,67 +3,19 @@
 #include <cstdint>
 #include <map>
 #include <string>
-#include <utility>
-#include <vector>
 
 #include "common/base/ids.h"
 #include "common/base/time.h"
-#include "common/replica/membership.h"
 #include "common/replica/registry/registration.h"
 #include "common/replica/registry/registry.h"
 
 namespace coppice::replica {
 
-// The leader's part of the registry: who was heard of when, in memory only. Joins, changes and
-// expiries become entries; renewals never do. A new leader waits a full TTL before it expires
-// anyone, for it cannot know what its predecessor heard. Silence counts only while a quorum keeps
-// confirming this leader: during a pause or an outage, heartbeats could not have arrived.
-//
-// The Registry would give a name to whichever process started last. The keeper therefore holds back
-// the join of a learner or proxy while another node with that name still sends heartbeats.
-//
-// Runs on every voter, and does nothing unless this one leads. Pure; thread: the core loop's, which
-// owns the Registry it looks at.
-class RegistryKeeper {
- public:
-  explicit RegistryKeeper(const Registry& registry) : registry_(registry) {}
+constexpr int kRenewalsPerTtl = 4;
+constexpr Micros kRenewBundle = 500 * kMillisecond;  // how long a relay may hold a renewal
 
-  // Each appends to `propose` the payloads of kControl entries to be proposed.
-  void BecomeLeader(Time now);
-  void StepDown();
-  // A quorum has confirmed this leader in a ReadIndex round that began at `sent_at`.
-  void Confirmed(Time sent_at);
-  // A voter that is not among these has been removed, and keeps no name.
-  void SetMembership(MembershipPtr membership) { membership_ = std::move(membership); }
-  void Received(Time now, const RenewBundle& bundle, std::vector<std::string>& propose);
-  // Looks at most twice a second, however often it is called: there may be thousands of nodes.
-  void Expire(Time now, std::vector<std::string>& propose);
-  Time NextDeadline() const;
-
-  bool leading() const { return leading_; }
-
- private:
-  struct Proposed {
-    Registration registration;
-    Time retry_at = 0;
-  };
-  void ProposeJoin(Time now, const Registration& join, std::vector<std::string>& propose);
-  Time Deadline(NodeId id, const Registry::Node& node) const;
-  Time LastHeard(NodeId id) const;
-  Time CountedUntil(Time now) const;
-  bool NameIsInUse(Time now, const Registration& join) const;
-
-  const Registry& registry_;
-  MembershipPtr membership_;
-  bool leading_ = false;
-  Time confirmed_at_ = 0;                // of the newest round, or the start of leadership
-  Micros excused_ = 0;                   // the time without a quorum, in this leadership
-  Time since_ = 0;                       // of leadership
-  std::map<NodeId, Time> heard_;         // when, by our clock, less the age told and `excused_`
-  std::map<NodeId, Proposed> proposed_;  // joins on their way, not to be proposed twice
-  std::map<NodeId, Time> expiring_;      // expiries on their way: when to propose anew
-  Time expire_at_ = 0;                   // when to look for silent ones again
-};
+// Returns the other node that has the name of `join` and may still be running, or null.
+const Registration* RivalOf(const Registry& registry, const Registration& join);
 
 // A registering node's part: what it and all below it send towards the leader, in bundles.
 // It sends its whole registration until it finds it in the registry, then signs of life.

@@ -146,180 +146,12 @@ TEST(Registry, BadRegistrationsAndMalformedEntriesChangeNothing) {
   EXPECT_TRUE(f.rows.empty());
 }
 
-struct LeaderFixture : RegistryFixture {
-  void Pass(const std::vector<std::string>& payloads) {
-    for (const std::string& payload : payloads) registry.Apply(Index(++index), payload, writes);
-  }
-  // Time passes with a quorum.
-  void Wait(Micros duration) {
-    for (const Time end = now + duration; now < end;) {
-      keeper.Confirmed(now = std::min(now + kSecond, end));
-    }
-  }
-  RegistryKeeper keeper{registry};
+struct RenewerFixture : RegistryFixture {
   Time now = 500 * kSecond;
 };
 
-TEST(RegistryKeeper, AJoinIsProposedOnceAndARenewalNever) {
-  LeaderFixture f;
-  f.keeper.BecomeLeader(f.now);
-  std::vector<std::string> out;
-  f.keeper.Received(f.now, {{}, {Make(1, "l1")}}, out);
-  f.keeper.Received(f.now + 1, {{}, {Make(1, "l1")}}, out);
-  ASSERT_EQ(out.size(), 1U);
-  f.Pass(out);
-  out.clear();
-  f.keeper.Received(f.now + 2, {{{NodeId(1), 100, 0}}, {Make(1, "l1")}}, out);
-  EXPECT_TRUE(out.empty());
-  f.keeper.Received(f.now + 3, {{}, {Make(2, "l1", 50)}}, out);
-  EXPECT_TRUE(out.empty()) << "what the registry would refuse is not proposed";
-}
-
-TEST(RegistryKeeper, SilenceOfATtlExpiresAndRenewalsAgeCounts) {
-  LeaderFixture f;
-  f.Do(RegistryJoin{Make(1, "l1")});
-  f.Do(RegistryJoin{Make(2, "l2")});
-  f.keeper.BecomeLeader(f.now);
-  std::vector<std::string> out;
-  f.Wait(5 * kSecond);
-  f.keeper.Received(f.now, {{{NodeId(1), 100, 2 * kSecond}}, {}}, out);
-  f.keeper.Received(f.now, {{{NodeId(2), 99, 0}}, {}}, out);
-  EXPECT_EQ(f.keeper.NextDeadline(), 510 * kSecond) << "l2's renewal is another process's";
-  f.Wait(5 * kSecond);
-  f.keeper.Expire(f.now, out);
-  ASSERT_EQ(out.size(), 1U);
-  f.keeper.Expire(f.now, out);
-  EXPECT_EQ(out.size(), 1U) << "on its way";
-  f.Pass(out);
-  EXPECT_EQ(f.registry.Find(NodeId(2)), nullptr);
-  EXPECT_EQ(f.keeper.NextDeadline(), 513 * kSecond);
-}
-
-TEST(RegistryKeeper, ANewLeaderWaitsAFullTtl) {
-  LeaderFixture f;
-  f.Do(RegistryJoin{Make(1, "l1")});
-  EXPECT_EQ(f.keeper.NextDeadline(), kNever);
-  f.keeper.BecomeLeader(f.now);
-  std::vector<std::string> out;
-  f.Wait(10 * kSecond - 1);
-  f.keeper.Expire(f.now, out);
-  EXPECT_TRUE(out.empty());
-  f.keeper.StepDown();
-  f.keeper.BecomeLeader(f.now);
-  EXPECT_EQ(f.keeper.NextDeadline(), f.now + 10 * kSecond);
-}
-
-TEST(RegistryKeeper, ASilentNodeExpiresEvenIfRoundsAreRare) {
-  LeaderFixture f;
-  f.Do(RegistryJoin{Make(1, "l1")});
-  f.Do(RegistryJoin{Make(2, "l2")});
-  f.keeper.BecomeLeader(f.now);
-  std::vector<std::string> out;
-  for (int round = 0; round < 7; ++round) {
-    f.keeper.Received(f.now += 30 * kSecond, {{{NodeId(1), 100, 0}}, {}}, out);
-    f.keeper.Confirmed(f.now);
-    f.keeper.Expire(f.now, out);
-  }
-  f.Pass(out);
-  EXPECT_NE(f.registry.Find(NodeId(1)), nullptr);
-  EXPECT_EQ(f.registry.Find(NodeId(2)), nullptr);
-}
-
-TEST(RegistryKeeper, LooksForSilentNodesTwiceASecond) {
-  LeaderFixture f;
-  f.Do(RegistryJoin{Make(1, "l1")});
-  f.keeper.BecomeLeader(f.now);
-  std::vector<std::string> out;
-  f.Wait(10 * kSecond);  // its TTL
-  f.keeper.Expire(f.now - 100 * kMillisecond, out);
-  f.keeper.Expire(f.now, out);
-  EXPECT_TRUE(out.empty());
-  f.keeper.Expire(f.now + 400 * kMillisecond, out);
-  EXPECT_EQ(out.size(), 1U);
-}
-
-Registration At(const std::string& url, std::uint64_t id, std::int64_t boot) {
-  Registration r = Make(id, "l1", boot);
-  r.client_urls = r.peer_urls = {url};
-  return r;
-}
-
-// Whether the leader proposes the join.
-bool Admits(LeaderFixture& f, const Registration& join) {
-  std::vector<std::string> out;
-  f.keeper.Received(f.now, {{}, {join}}, out);
-  return !out.empty();
-}
-
-TEST(RegistryKeeper, ANameIsKeptUntilItsHolderMissesTwoHeartbeats) {
-  LeaderFixture f;
-  f.Do(RegistryJoin{At("http://a:1", 1, 100)});
-  f.keeper.BecomeLeader(f.now);
-  const Registration second = At("http://b:1", 2, 200);
-  EXPECT_FALSE(Admits(f, second)) << "a new leader has not had time to hear the holder";
-  f.Wait(60 * kSecond);
-  std::vector<std::string> out;
-  f.keeper.Received(f.now, {{{NodeId(1), 100, 0}}, {}}, out);
-  f.Wait(5 * kSecond);
-  EXPECT_FALSE(Admits(f, second));
-  RegistryRenewer renewer(f.registry);
-  renewer.SetOwn(second);
-  EXPECT_TRUE(renewer.Refused().starts_with("the name \"l1\" is in use by node 1."));
-  f.Wait(kSecond);
-  EXPECT_TRUE(Admits(f, second));
-}
-
-TEST(RegistryKeeper, ANameIsNotTakenBecauseTheLeaderWasPaused) {
-  LeaderFixture f;
-  f.Do(RegistryJoin{At("http://a:1", 1, 100)});
-  f.keeper.BecomeLeader(f.now);
-  f.now += 20 * kSecond;
-  EXPECT_FALSE(Admits(f, At("http://b:1", 2, 200)));
-  f.keeper.Confirmed(f.now);
-  EXPECT_FALSE(Admits(f, At("http://b:1", 2, 200)));
-  f.Wait(5 * kSecond);
-  EXPECT_TRUE(Admits(f, At("http://b:1", 2, 200)));
-}
-
-TEST(RegistryKeeper, OfTwoNewNodesWithOneNameOnlyTheFirstIsProposed) {
-  LeaderFixture f;
-  f.keeper.BecomeLeader(f.now);
-  EXPECT_TRUE(Admits(f, At("http://a:1", 1, 100)));
-  EXPECT_FALSE(Admits(f, At("http://b:1", 2, 200)));
-}
-
-TEST(RegistryKeeper, ANodeAtTheHoldersAddressesTakesItsNameAtOnce) {
-  LeaderFixture f;
-  f.Do(RegistryJoin{At("http://a:1", 1, 100)});
-  f.keeper.BecomeLeader(f.now);
-  EXPECT_TRUE(Admits(f, At("http://a:1", 2, 200)));
-}
-
-TEST(RegistryKeeper, EqualLoopbackAddressesCountOnlyInAClusterOnOneHost) {
-  LeaderFixture f;
-  f.Do(RegistryJoin{At("http://localhost:1", 1, 100)});
-  f.Do(RegistryJoin{Make(9, "remote")});
-  f.keeper.BecomeLeader(f.now);
-  EXPECT_FALSE(Admits(f, At("http://localhost:1", 2, 200)));
-  f.Do(RegistryRemove{NodeId(9), "gone"});
-  EXPECT_TRUE(Admits(f, At("http://localhost:1", 2, 200)));
-}
-
-TEST(RegistryKeeper, AVoterKeepsItsNameUntilItIsRemoved) {
-  LeaderFixture f;
-  Registration voter = At("http://a:1", 1, 100);
-  voter.role = NodeRole::kVoter;
-  f.Do(RegistryJoin{voter});
-  f.keeper.BecomeLeader(f.now);
-  EXPECT_FALSE(Admits(f, At("http://b:1", 2, 200)));
-  auto membership = std::make_shared<Membership>();
-  membership->removed.push_back(voter.id);
-  f.keeper.SetMembership(membership);
-  EXPECT_TRUE(Admits(f, At("http://b:1", 2, 200)));
-}
-
 TEST(RegistryRenewer, SendsItselfUntilRegisteredThenSignsOfLife) {
-  LeaderFixture f;
+  RenewerFixture f;
   RegistryRenewer renewer(f.registry);
   renewer.SetOwn(Make(1, "l1"));
   EXPECT_EQ(renewer.Take(f.now).joins.size(), 1U);
@@ -336,7 +168,7 @@ TEST(RegistryRenewer, SendsItselfUntilRegisteredThenSignsOfLife) {
 }
 
 TEST(RegistryRenewer, BundlesWhatComesFromBelowAndAddsTheTimeItHeldIt) {
-  LeaderFixture f;
+  RenewerFixture f;
   RegistryRenewer relay(f.registry);
   relay.Received(f.now, {{{NodeId(1), 100, 5}}, {}});
   relay.Received(f.now + 10, {{{NodeId(2), 100, 0}, {NodeId(1), 100, 0}}, {}});
