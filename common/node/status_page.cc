@@ -147,7 +147,7 @@ void StatusPage::AnnounceStop(const std::vector<api::Url>& upstreams, std::funct
 void StatusPage::ReadProcess(ui::Figures& own) {
   IoServices& io = tier_.io(0);
   const Facts& facts = *io.node().state().facts();
-  const std::uint64_t commit = tier_.core().leader_commit().value();  // before the view is read
+  const std::uint64_t commit = tier_.core().commit().leader.value();  // before the view is read
   COPPICE_CHECK(own.mutable_state()->ParseFromString(io.StateBytes()));
   own.set_unapplied_entries(commit - std::min(commit, own.state().applied()));
   own.set_parent(facts.parent.value());

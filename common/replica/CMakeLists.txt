@@ -10,13 +10,12 @@ coppice_library(replica
     registry/registry.cc
     registry/registry_feed.cc
     registry/registry_follower.cc
-    registry/registry_keeper.cc
+    registry/registry_renewer.cc
     tail/tail_sink.cc
     tail/tail_source.cc
     tail/upstream_list.cc
     tail/zone_plan.cc
     version/cluster_version.cc
-    version/version_keeper.cc
     ../migration/url_fragments.cc
   DEPS base)
 target_link_libraries(replica PRIVATE coppice_control)
@@ -40,7 +39,6 @@ coppice_test(replica_test
     tail/overflow_test.cc
     tail/zone_plan_test.cc
     tail/zone_relay_test.cc
-    version/version_keeper_test.cc
   DEPS replica
   APART)
 
@@ -57,7 +55,6 @@ coppice_library(read_lease_wire
 coppice_library(read_lease
   SOURCES
     read_lease/agent.cc
-    read_lease/authority.cc
     read_lease/footprint.cc
     read_lease/grantor.cc
     read_lease/holder.cc
@@ -65,8 +62,6 @@ coppice_library(read_lease
 
 coppice_test(read_lease_test
   SOURCES
-    read_lease/agent_test.cc
-    read_lease/authority_test.cc
     read_lease/footprint_test.cc
     read_lease/grantor_test.cc
     read_lease/holder_test.cc
@@ -74,14 +69,6 @@ coppice_test(read_lease_test
     read_lease/prefixes_test.cc
     read_lease/validity_test.cc
   DEPS read_lease mvcc_testing)
-
-coppice_library(lessor
-  SOURCES lease_ages.cc lessor.cc
-  DEPS mvcc base)
-
-coppice_test(lessor_test
-  SOURCES lessor_test.cc lessor_delay_test.cc lessor_handover_test.cc
-  DEPS lessor mvcc_testing)
 
 # The watch path at voters and learners. watch_wire is what a proxy needs of it too.
 coppice_library(watch_wire
