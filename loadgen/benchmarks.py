@@ -156,7 +156,7 @@ def measure_fast_reads(root: Path, plan: Plan) -> int:
 
 
 def measure_pgo(root: Path, plan: Plan) -> int:
-    """Like `measure_fleet`, but only a complete run replaces the saved one, because the README quotes it."""
+    """Like `measure_fleet`, but only a complete run replaces the saved one."""
     try:
         others, run = json.loads((root / pages.RESULTS / "run.json").read_bytes()), new_run(plan)
         with tempfile.TemporaryDirectory() as scratch:

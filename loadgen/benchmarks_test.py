@@ -91,12 +91,20 @@ class Pages(unittest.TestCase):
 
     def test_the_readme_marks_a_loss_and_a_noisy_control(self):
         for control, cell in (([24] * 5, "0.50x"), ([6] * 5, "**2.0x**"), (NOISY, "inconclusive")):
-            self.assertIn(f" | {cell} | ", pages.summary(run_of(STEADY, control, row="read-spread")))
+            self.assertIn(f" | {cell} |\n", pages.summary(run_of(STEADY, control, row="read-spread")))
 
-    def test_the_readme_names_the_commit_of_an_updated_row(self):
-        run = run_of(STEADY, STEADY, "seconds", "outage")
-        run["rows"]["outage"]["provenance"] = {"commit": "abc"}
-        self.assertIn("timeouts, s (commit `abc`) | 12.0 |", pages.summary(run))
+    def test_the_readme_leaves_commits_to_the_benchmarks_page(self):
+        run = saved(pages.RESULTS / "run.json")
+        run["rows"]["outage"]["provenance"] = saved(pages.FLEET_RUN) | {"commit": "abc"}
+        found = pages.fields(run, None, saved(pages.PGO_RUN), None, saved(pages.FAST_READS_RUN))
+        self.assertNotRegex(pages.filled("README.md.in", found), "[Cc]ommit|profile-guided")
+        self.assertIn("`outage`. Commit `abc`", pages.filled("benchmarks.md.in", found))
+
+    def test_the_range_at_fixed_rates_includes_the_everyday_loads(self):
+        run = run_of([4], [10], row="latency-low")
+        for name, ours in (("tiers-high", 9), ("tiers-idle", 20)):
+            run["rows"] |= run_of([ours], [10], "cpu_ms_s", name)["rows"]
+        self.assertEqual(pages.fixed_rates(run), "0.40x to 0.90x")
 
     def test_any_row_that_etcd_wins_is_listed_as_a_loss(self):
         lost, won = run_of(STEADY, [6] * 5), run_of(STEADY, [24] * 5)
@@ -112,15 +120,10 @@ class Pages(unittest.TestCase):
     def test_a_comparison_with_ourselves_is_no_loss_to_etcd(self):
         self.assertEqual(losses.standalone(run_of(STEADY, [6] * 5, row="read-loops")), {})
 
-    def test_the_quickstart_gets_the_range_of_the_conclusive_plain_ratios(self):
-        run = run_of([10] * 5, NOISY, row="put-sustained")
-        self.assertEqual(pages.quickstart(run), pages.quickstart(None))
-        self.assertIn("do not measure the difference", pages.quickstart(None))
-        run["rows"] |= run_of([10] * 5, STEADY, row="read-spread")["rows"]
-        self.assertIn("use 1.20x the CPU per request.", pages.quickstart(run))
-        run["rows"] |= run_of([10], [9], row="read-learners")["rows"]
-        self.assertIn("use 0.900x to 1.20x the CPU per request.", pages.quickstart(run))
-        self.assertLess(len(pages.quickstart(run)), len(pages.quickstart(None)))
+    def test_builds_are_compared_only_if_their_samples_are_apart(self):
+        for plain, differ in (([12, 13], True), ([8, 9], True), ([11, 30], False), ([30], False)):
+            self.assertEqual(pages.builds_differ(run_of([10, 11], plain), "read", "cpu_us"), differ)
+        self.assertIn("inconclusive:** in 5 of 6 rows", pages.pgo_verdict(run_of([1, 2], [3, 4], row="read-spread")))
 
     def test_too_few_rounds_are_disclosed(self):
         self.assertIn("fewer than 5", pages.warnings(run_of([1] * 4, STEADY)))
@@ -233,7 +236,7 @@ class FastReads(unittest.TestCase):
 
     def test_without_a_run_the_pages_have_no_figure(self):
         self.assertIn("no saved run", pages.fast_reads_section(None))
-        self.assertEqual((fast_reads_pages.headlines(None, "etcd"), fast_reads_pages.readme_note(None)), ([], ""))
+        self.assertEqual(fast_reads_pages.headlines(None, "etcd"), [])
 
     def test_every_cell_has_a_measured_side_and_every_side_a_cell(self):
         run = self.run_with()
@@ -251,10 +254,11 @@ class FastReads(unittest.TestCase):
         self.assertIn("| 40.0 | 80.0 | **0.500x** (0.250 to 0.800), inconclusive |", text)
 
     def test_the_readme_gains_two_rows_and_names_another_etcd(self):
-        fast, run = self.run_with(batching=[40] * 5), run_of(STEADY, STEADY)
+        fast, run = self.run_with(batching=[40] * 5, etcd=[5] * 5), run_of(STEADY, STEADY)
         self.assertEqual(pages.summary(run, fast).count("\n"), pages.summary(run).count("\n") + 2)
-        self.assertIn("with batching | 40.0 | 10.0 | 4.0x | Higher |", pages.summary(run, fast))
-        self.assertIn("| 10.0 (etcd 3.4.23) |", pages.summary(run, fast | {"peer": "etcd 3.4.23"}))
+        self.assertIn("own | 8.0x |\n| The same, if etcd gets our batching client too | 4.0x |",
+                      pages.summary(run, fast))
+        self.assertIn("etcd's own (etcd 3.4.23)", pages.summary(run, fast | {"peer": "etcd 3.4.23"}))
 
     def test_the_cost_of_caches_is_inconclusive_on_a_saturated_machine(self):
         for cores, saturated in ((22, True), (23, False)):

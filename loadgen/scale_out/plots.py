@@ -12,7 +12,8 @@ from measure.rounds import Json
 from measure.tables import number
 
 from . import figures
-from .results_page import PLOTS, machines_text
+from .plan import counted
+from .results_page import PLOTS, machines_text, servers_in
 
 COLOURS = {"proxy": "tab:green", "haproxy": "tab:blue", "etcd": "tab:orange"}
 THOUSANDS = "{x:,.0f}"
@@ -22,30 +23,49 @@ def ranges(found: list[figures.Figure]) -> list[list[float]]:
     return [[one.rate.median - one.rate.low for one in found], [one.rate.high - one.rate.median for one in found]]
 
 
-def line(axes: Any, found: list[figures.Figure], count: str, label: str) -> None:
-    counts, front = [one.cell.fields[count] for one in found], found[0].cell.layout.front
-    axes.errorbar(counts, [one.rate.median for one in found], ranges(found), fmt="o-", color=COLOURS[front],
-                  linewidth=2.5, elinewidth=1, label=label)
-    for at, one in zip(counts, found):
-        above = count == "learners" or one is found[0]  # clear of the dashed line and the axis
-        axes.annotate(f"{one.label}\n{one.cores:.3g} cores", (at, one.rate.median), (-5, 5) if above else (5, -5),
-                      textcoords="offset points", ha="right" if above else "left", va="bottom" if above else "top",
-                      color=COLOURS[front])
+def position(one: figures.Figure) -> int:
+    """Proxies are added with the learners, so those curves count all servers."""
+    return one.cell.layout.proxies if one.cell.part == "proxies" else servers_in(one)
+
+
+def caption(one: figures.Figure) -> str:
+    layout, cores = one.cell.layout, f"{one.cores:.3g} cores"
+    if one.cell.part == "proxies":
+        return f"{one.label}\n{cores}"
+    front = f"{layout.proxies} HAProxy" if layout.front == "haproxy" else counted(layout.proxies, "proxy", "proxies")
+    return "\n".join([one.label, counted(layout.learners, "learner"), front, *[cores] * (one.cores != servers_in(one))])
+
+
+def line(axes: Any, found: list[figures.Figure], label: str) -> None:
+    part, colour = found[0].cell.part, COLOURS[found[0].cell.layout.front]
+    axes.errorbar([position(one) for one in found], [one.rate.median for one in found], ranges(found), fmt="o-",
+                  color=colour, linewidth=2.5, elinewidth=1, label=label)
+    for one in found:
+        above = part == "haproxy" or (one is found[0]) == (part == "proxies")  # clear of the other lines and the axis
+        lowest = part == "haproxy" and one is found[0]  # clear of the next caption
+        axes.annotate(caption(one), (position(one), one.rate.median), (-5, 5) if above else (5, -5),
+                      textcoords="offset points", ha="right" if above else "left", color=colour,
+                      va="center" if lowest else "bottom" if above else "top", fontsize=11 if part == "proxies" else 9)
 
 
 def curve(axes: Any, report: Json, part: str) -> None:
-    found, count = figures.curve(report, part), "learners" if part == "reads" else "proxies"
-    counts, emulated = [one.cell.fields[count] for one in found], report["args"]["machines"] == "emulated"
-    line(axes, found, count, "Behind proxies" if part == "reads" else f"With {found[0].cell.layout.learners} learners")
+    found = figures.curve(report, part)
+    counts, emulated = [position(one) for one in found], report["args"]["machines"] == "emulated"
+    layout = found[0].cell.layout
+    line(axes, found, "Learners and proxies" if part == "reads" else f"With {layout.learners} learners")
+    ticks = list(counts)
     if part == "reads" and (balanced := figures.curve(report, "haproxy")):
-        line(axes, balanced, count, "Learners alone, behind HAProxy")
+        line(axes, balanced, "Learners behind HAProxy")
+        ticks.append(position(balanced[0]))
     if all(limits := [figures.limit(report, one) or 0 for one in found]):
         # Real cores are several times faster, so the line starts at the first measured point.
         axes.plot(counts, [found[0].rate.median * limit / limits[0] for limit in limits], "--", color="dimgray",
-                  label=f"Gain at a real core's cost per read: {number(limits[-1] / limits[0], 2)}x")
+                  label=f"Gain calculated for real cores: {number(limits[-1] / limits[0], 2)}x")
     for etcd in figures.curve(report, "etcd"):
         axes.axhline(etcd.rate.median, color=COLOURS["etcd"], label=f"etcd on {number(etcd.cores)} cores: {etcd.label}")
-    axes.set(xticks=counts, xlabel=f"{count.capitalize()} (cores are those of all servers)", xmargin=0.14,
+    label = (f"All servers, including {counted(layout.voters, 'voter')}" if part == "reads" else
+             "Proxies (cores are those of all servers)")
+    axes.set(xticks=sorted(set(ticks)), xlabel=label, xmargin=0.14,
              ylabel=found[0].cell.row + ", emulated" * emulated, ylim=(0, 1.06 * axes.get_ylim()[1]))
     axes.yaxis.set_major_formatter(ticker.StrMethodFormatter(THOUSANDS))
     axes.legend(loc="upper left", frameon=False)

@@ -14,7 +14,7 @@ from .experiment import OPEN_LOOP_SHARE
 from .figures import Figure
 from .plan import Layout, counted
 
-PLOTS = {"reads": "Reads per second by number of learners", "proxies": "Reads per second by number of proxies",
+PLOTS = {"reads": "Reads per second by number of servers", "proxies": "Reads per second by number of proxies",
          "latency": f"Latency at {OPEN_LOOP_SHARE:.0%} of capacity",
          "haproxy": "Reads by layout", "mixes": "Reads and writes by layout", "lists": "Lists by layout",
          "watches": "Watch events by layout"}
@@ -60,13 +60,19 @@ def growth(first: Figure, last: Figure) -> str:
     return f"{number(servers_in(last) / servers_in(first), 2)} times the servers"
 
 
+def added(first: Figure, last: Figure) -> str:
+    before, after = first.cell.layout, last.cell.layout
+    proxies = after.proxies - before.proxies
+    return (counted(after.learners - before.learners, "learner")
+            + f" and {counted(proxies, 'proxy', 'proxies')}" * bool(proxies))
+
+
 def estimate(report: Json) -> str:
     """Returns the curve's gain as calculated for real cores, or nothing if the run has no calibration."""
     curve = figures.curve(report)
     if len(curve) < 2 or not (gain := quotient(figures.limit(report, curve[-1]), figures.limit(report, curve[0]))):
         return ""
-    return (f"On real cores, {growth(curve[0], curve[-1])} are estimated to serve {number(gain, 2)} times the reads "
-            "(the dashed line).")
+    return f"The dashed line is a calculation for real cores, and gives {number(gain, 2)}x."
 
 
 def headline(report: Json) -> str:
@@ -76,7 +82,7 @@ def headline(report: Json) -> str:
         small, large = (one.cell.layout.name.replace(", ", " and ") for one in (first, last))
         sentences.append(f"From {small} to {large}, {first.cell.row.lower()} go from {first.label} to {last.label} "
                          f"({figures.ratio(last, first)}). That takes {growth(first, last)}: {servers_in(last)} "
-                         f"instead of {servers_in(first)}.")
+                         f"instead of {servers_in(first)}, after adding {added(first, last)}.")
     sentences += [f"On {etcd.cores:g} cores, etcd serves {etcd.label}." for etcd in figures.curve(report, "etcd")]
     return " ".join(sentences)
 

@@ -13,11 +13,7 @@ from .cells import bold_if_worse, figure, middle, rounds_of
 from .setups import Plan
 
 NOT_MEASURED = "This section has no saved run. `loadgen/benchmarks.py --fast-reads` measures it."
-README_NOTE = ("\nThe last two rows compare our Go package's [fast reads](docs/using/fast-reads.md) with etcd's own "
-               "client, for 1,000 callers on one connection.\nBoth options also work with etcd, which serves {} "
-               "reads/s with our batching. {}.")
 SATURATED = 0.9  # of the machine's cores
-LAYOUT = "3 voters, 1 learner, 1 proxy; 3 etcd members"
 # Each line has its text, its comparison, the side with the option, the control, and the control's description.
 BATCHING = (("Go, 1,000 callers", "go", "batching", "package", "The package without batching"),
             ("The same", "go", "batching", "etcd", "etcd with its own client"),
@@ -30,9 +26,7 @@ CACHED = (("Go, 1,000 callers", "go-cache", "cache", "package", "Bounded reads a
           ("The same", "go-cache", "cache", "etcd", "Serializable reads at etcd, with its own client"),
           ("Python, one task, a block for each read", "python-cache", "cache", "plain", "Plain aetcd"),
           ("Python, one task, one block for all reads", "python-cache", "one-block", "plain", "Plain aetcd"))
-# The README's rows: the text, comparison, side and figure. The control is etcd with its own client.
-HEADLINES = (("Linearizable reads/s of one Go client, with batching", "go", "batching", "per_s"),
-             ("Client CPU per bounded read, with a cache, µs", "go-cache", "cache", "client_us"))
+HEADLINE = "Linearizable reads per second of one Go client with 1,000 callers: ours with batching, against {}"
 
 
 def ratio(run: Json, name: str, value: str, side: str, control: str, ranged: bool = False) -> str:
@@ -92,12 +86,9 @@ def fields(run: Json) -> Json:
 
 
 def headlines(run: Json | None, peer: str) -> list[list[str]]:
-    """Returns the README's rows, or none without a run. `peer` heads their column for etcd."""
-    return [[text, middle(run, name, side, value),
-             middle(run, name, "etcd", value) + f" ({run['peer']})" * (run["peer"] != peer),
-             ratio(run, name, value, side, "etcd"), "Higher" if value == "per_s" else "Lower", LAYOUT]
-            for text, name, side, value in HEADLINES] if run else []
-
-
-def readme_note(run: Json | None) -> str:
-    return README_NOTE.format(middle(run, "go", "etcd-batching", "per_s"), results.describe_build(run)) if run else ""
+    """Returns the README's rows, or none without a run. `peer` is the etcd that the README's table names."""
+    if not run:
+        return []
+    text = HEADLINE.format("etcd's own" + f" ({run['peer']})" * (run["peer"] != peer))
+    return [[text, ratio(run, "go", "per_s", "batching", "etcd")],
+            ["The same, if etcd gets our batching client too", ratio(run, "go", "per_s", "batching", "etcd-batching")]]

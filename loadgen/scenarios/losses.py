@@ -91,7 +91,4 @@ def sentence(run: Json) -> str:
         topics.append("writes under a read lease")
     if lost := features(run):
         topics.append(f"{len(lost)} of {len(breadth_pages.measured(run))} single operations")
-    text = f"\netcd [does better](docs/benchmarks.md#where-it-loses) at {listed(topics)}." if topics else ""
-    if loses(run, "attach-cutover", "max_ms"):
-        text += "\nRunning Coppice in front of etcd adds latency, and the cutover from etcd pauses writes."
-    return text
+    return f" etcd does better at {listed(topics)}." if topics else ""

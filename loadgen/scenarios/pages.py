@@ -7,7 +7,7 @@ from collections.abc import Sequence
 from pathlib import Path
 
 from measure import results
-from measure.rounds import Json, inconclusive, median, values
+from measure.rounds import Json, median, values
 from measure.stats import ROUNDS_FEW, ROUNDS_MIN
 from measure.tables import number, quotient, table
 from scale_out import benchmark, results_page
@@ -25,9 +25,8 @@ FAST_READS_RUN = RESULTS / "fast-reads" / "run.json"  # from benchmarks.py --fas
 PGO_RUN = RESULTS / "pgo" / "run.json"  # from benchmarks.py --pgo
 BREADTH_PAGE = RESULTS / "breadth.md"
 README_PART = re.compile(r"(?<=<!-- loadgen/benchmarks.py writes from here -->\n).*?(?=<!-- to here -->)", re.S)
-README_TEMPLATES = ("README.md.in", "README-scale-out.md.in")  # one for each part, in order
 LEFT_OUT = "The section `attach` is left out: it needs etcd 3.5.18 or newer, and the peer is {peer}."
-QUICKSTART = "\nThe packages have that optimization, but **the quickstart's build does not**, so expect it to use {}."
+QUICKSTART = "\nThe packages have that optimization, but the quickstart's build does not."
 SMOKE = "\n**This is a smoke run at reduced sizes. Its figures mean nothing.**\n"
 REPEATED = "This is the second attempt. In the first, the control varied more than twofold."
 FIGURES = {"cpu_us": "Server CPU, µs", "voter_us": "- voters", "learner_us": "- learners", "proxy_us": "- proxies",
@@ -39,20 +38,15 @@ FIGURES = {"cpu_us": "Server CPU, µs", "voter_us": "- voters", "learner_us": "-
            "restart_cpu_s": "Learner's CPU for the restart, s", "written": "Bytes written per byte put",
            "store_mib": "Largest store after a cycle, MiB", "cpu_ms_s": "Server CPU, ms/s",
            "served": "Served per second"}
-TIERS = "5 voters, 5 learners{}; 5 etcd members"
-TRIO = "3 voters, 1 learner, {}; 3 etcd members"
-# The README's table: the text, row, figure and layout of each line.
-HEADLINES = (("Linearizable reads/s of 10,000 keys, through proxies", "read-spread", "per_s",
-              TIERS.format(", 2 proxies")),
-             ("Server CPU per read in that load, µs", "read-spread", "cpu_us", "The same"),
-             ("Server CPU per read of one key, directly at learners, µs", "read-learners", "cpu_us",
-              TIERS.format("")),
-             ("Puts/s, sustained with compaction", "put-sustained", "per_s", TRIO.format("1 proxy")),
-             ("Write outage when the leader hangs, with default timeouts, s", "outage", "seconds",
-              TRIO.format("2 proxies")))
+# The README's first rows, which are at full load: the text, row and figure of each.
+HEADLINES = (("Linearizable reads per second, through proxies", "read-spread", "per_s"),
+             ("Server CPU per read in that load", "read-spread", "cpu_us"),
+             ("Sustained puts per second", "put-sustained", "per_s"))
+OUTAGE = "Write outage when the leader hangs. By default, Coppice waits for 250 ms of silence, and etcd for 1 s"
 # The rows that --pgo measures, and their labels.
 PGO_ROWS = {"read-spread": "Read among 10,000 keys, through proxies",
             "read-learners": "Read of one key, directly at learners", "put-sustained": "Sustained put"}
+PGO_FIGURES = {"cpu_us": "server CPU µs", "per_s": "per s"}
 
 
 def known(run: Json, names: Sequence[str]) -> list[str]:
@@ -85,26 +79,25 @@ def attach_section(run: Json) -> str:
         [text, *both(run, name, value), proxied(run, name, value)] for text, name, value in lines])}).rstrip()
 
 
-def plain_ratio(pgo: Json, name: str, value: str) -> float | None:
-    """Returns the plain build's median over the optimized one's, unless that is inconclusive."""
-    rounds = rounds_of(pgo, name)
-    found = quotient(*(median(values(rounds, side, value)) for side in ("peer", "coppice")))
-    return None if inconclusive(rounds, value) else found
+def builds_differ(pgo: Json, name: str, value: str) -> bool:
+    """Returns whether every sample of one build is below every sample of the other."""
+    optimized, plain = (values(rounds_of(pgo, name), side, value) for side in ("coppice", "peer"))
+    return min(len(optimized), len(plain)) > 1 and (max(optimized) < min(plain) or max(plain) < min(optimized))
 
 
-def quickstart(pgo: Json | None) -> str:
-    found = sorted(filter(None, (plain_ratio(pgo, name, "cpu_us") for name in PGO_ROWS))) if pgo else []
-    span = " to ".join(dict.fromkeys(f"{number(each)}x" for each in found[:1] + found[-1:]))
-    return QUICKSTART.format(f"{span} the CPU per request" if found else
-                             "more CPU. These results do not measure the difference")
+def pgo_verdict(pgo: Json) -> str:
+    apart = [builds_differ(pgo, name, value) for value in PGO_FIGURES for name in PGO_ROWS]
+    if all(apart):
+        return "The builds' ranges overlap in no row."
+    return (f"**The comparison is inconclusive:** in {apart.count(False)} of {len(apart)} rows, the samples do not "
+            "separate the builds.")
 
 
 def pgo_section(pgo: Json) -> str:
-    lines = [[f"{text}, {unit}", figure(pgo, name, "coppice", value), figure(pgo, name, "peer", value),
-              f"{number(found)}x" if (found := plain_ratio(pgo, name, value)) else "inconclusive"]
-             for value, unit in (("cpu_us", "server CPU µs"), ("per_s", "per s")) for name, text in PGO_ROWS.items()]
+    lines = [[f"{text}, {unit}", figure(pgo, name, "coppice", value), figure(pgo, name, "peer", value)]
+             for value, unit in PGO_FIGURES.items() for name, text in PGO_ROWS.items()]
     return filled("pgo.md.in", {
-        "table": table(["Measurement", "Optimized", "Plain", "Ratio"], lines), "peer": pgo["peer"],
+        "table": table(["Measurement", "Optimized", "Plain"], lines), "verdict": pgo_verdict(pgo), "peer": pgo["peer"],
         "smoke": SMOKE * (pgo["plan"]["scale"] < 1), "provenance": results.describe(pgo),
         "rounds": pgo["plan"]["rounds"], "seconds": f"{pgo['plan']['seconds']:g}"}).rstrip()
 
@@ -162,15 +155,32 @@ def warnings(run: Json) -> str:
     return text
 
 
+def fixed_rates(run: Json) -> str:
+    """Returns the range of the CPU ratios of all rows with a fixed rate: those of read latency and everyday rates."""
+    figures = [*((name, "cpu_us") for name in names_in("latency")),
+               *((name, "cpu_ms_s") for name in names_in("everyday") if not name.endswith("idle"))]
+    found = [each for name, value in figures if (each := relative(run, name, value))]
+    return f"{number(min(found), 2)}x to {number(max(found), 2)}x" if found else "not measured"
+
+
 def summary(run: Json, fast: Json | None = None) -> str:
     """Returns the README's table."""
-    def source(name: str) -> str:
-        own = run["rows"].get(name, {}).get("provenance")
-        return f" (commit `{own['commit']}`)" if own and own["commit"] != run.get("commit") else ""
+    rates = "{low_rate:,} or {high_rate:,}".format(**run["plan"])
+    return table(["Measurement", f"Coppice / {run['peer']}"], [
+        *([text, ratio(run, name, value, unit="x")] for text, name, value in HEADLINES),
+        [f"Server CPU at {rates} requests per second, with and without TLS and writes", fixed_rates(run)],
+        [OUTAGE, ratio(run, "outage", "seconds", unit="x")], *fast_reads_pages.headlines(fast, run["peer"])])
 
-    return table(["On real cores", "Coppice", run["peer"], "Ratio", "Better is", "Layout"],
-                 [[text + source(name), *brief(run, name, value), "Higher" if value == "per_s" else "Lower", layout]
-                  for text, name, value, layout in HEADLINES] + fast_reads_pages.headlines(fast, run["peer"]))
+
+def connections(run: Json) -> str:
+    """Compares the same read on 100 and on 1,000 connections."""
+    parts = (("All Coppice servers", "coppice", "cpu_us"), ("Of these, the proxies", "coppice", "proxy_us"),
+             ("A server that only repeats a fixed reply", "floor", "cpu_us"), ("etcd", "peer", "cpu_us"))
+    found = [(text, [median(values(rounds_of(run, name), side, value)) for name in ("read", "read-connections")])
+             for text, side, value in parts]
+    return table(["CPU per read of one key, µs", "100 connections", "1,000 connections", "Growth"],
+                 [[text, number(few), number(many), f"{number(quotient(many, few), 2)}x"]
+                  for text, (few, many) in found])
 
 
 def tables(run: Json) -> Json:
@@ -199,19 +209,16 @@ def tables(run: Json) -> Json:
 def fields(run: Json, cores: Json | None, pgo: Json | None, fleet: Json | None, fast: Json | None) -> Json:
     """Returns what the templates may name. The other arguments are the saved runs of those parts."""
     counts = round_counts(run) or [0]
-    light = [found for name in names_in("latency") if (found := relative(run, name, "cpu_us"))]
     return {
-        "light_load": f"{number(min(light), 2)}x to {number(max(light), 2)}x" if light else "not measured",
-        "many_connections": ratio(run, "read-connections", "cpu_us", unit="x"),
+        "fixed_rates": fixed_rates(run), "connections": connections(run),
         **tables(run), **scale_out_fields(run), "attach": attach_section(run), "warnings": warnings(run),
         "many_cores": scale_out_sections.cores_section(cores), "pgo": pgo_section(pgo) if pgo else "",
-        "quickstart": quickstart(pgo) * bool(run.get("optimized")),
-        "provenance": provenance(run), "build": results.describe_build(run), "peer": run["peer"],
+        "quickstart": QUICKSTART * bool(run.get("optimized")),
+        "provenance": provenance(run), "peer": run["peer"],
         "cores": run["machine"]["cores"], "seconds": f"{run['plan']['seconds']:g}", "round_trip": ROUND_TRIP_MS,
         "rounds": " to ".join(map(str, sorted({counts[0], counts[-1]}))), "cycles": joining.CYCLES,
         "loops": f"{number(relative(run, 'read-loops', 'cpu_us'), 2)} times", "standalone_losses": losses.sentence(run),
         "summary": summary(run, fast), "fast_reads": fast_reads_section(fast),
-        "fast_reads_note": fast_reads_pages.readme_note(fast),
         "fleet": fleet_section.text(fleet), "breadth": breadth_pages.sections(run),
         "samples": rounds_sentence(run, fleet), "disk_rounds": counted(len(rounds_of(run, "disk-writes")), "round")}
 
@@ -258,8 +265,8 @@ def write_pages(run: Json, root: Path) -> None:
         found = fields(run, cores, saved(root / PGO_RUN), saved(root / FLEET_RUN), saved(root / FAST_READS_RUN))
         results.write(root / "docs" / "benchmarks.md", filled("benchmarks.md.in", found))
         if readme.exists():
-            parts = (f"\n{filled(template, found)}\n" for template in README_TEMPLATES)
-            results.write(readme, README_PART.sub(lambda _: next(parts), readme.read_text(encoding="utf-8")))
+            part = f"\n{filled('README.md.in', found)}\n"
+            results.write(readme, README_PART.sub(lambda _: part, readme.read_text(encoding="utf-8")))
 
 
 def publish(run: Json, root: Path) -> bool:

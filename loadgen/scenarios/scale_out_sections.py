@@ -2,7 +2,7 @@
 
 import statistics
 
-from measure.results import describe, describe_build
+from measure.results import describe
 from measure.rounds import Json
 from measure.tables import number, table
 from scale_out import cores_page, figures
@@ -11,16 +11,17 @@ from scale_out.figures import Figure
 from scale_out.plan import counted
 from scale_out.threads import total
 
-PLOT = "![Reads per second by number of learners]({}scale-out.png)"
+PLOT = f"![{text.PLOTS['reads']}]({{}}scale-out.png)"
 PROXIES_PLOT = "scale-out-proxies.png"
+NO_HOSTS = "**Scale-out has not been measured on real hosts.**"
 EMULATION = (
-    "**These rates are emulated.** One machine stands in for dozens: each server's clock and cores are slowed by the "
-    "same factor, and rates are counted in that slower time. That [leaves out](operating/scale-out.md#limits-of-the-"
-    "method) network delay and contention between cores. A request also costs more than on a real core, which lowers "
-    "the rates and can overstate the gains. etcd's clock cannot be slowed, so it is not compared here.")
+    f"{NO_HOSTS} These rates are emulated. One machine stands in for dozens: each server's clock and cores are slowed "
+    "by the same factor, and rates are counted in that slower time. That [leaves out](operating/scale-out.md#limits-of-"
+    "the-method) network delay and contention between cores. A request also costs more than on a real core, which "
+    "lowers the rates and can overstate the gains. etcd's clock cannot be slowed, so it is not compared here.")
 BALANCED = "On the HAProxy line, a TCP balancer replaces the proxies, and only learners serve reads."
 ESTIMATE = (
-    "The estimate is calculated from a read's CPU at one voter and one proxy on real cores. It assumes that this cost "
+    "It starts from a read's CPU at one voter and one proxy on real cores. It assumes that this cost "
     "stays the same and that reads spread evenly, so the gain follows the number of servers in the busiest tier.")
 
 
@@ -88,6 +89,28 @@ def gains_table(report: Json) -> str:
         "unknown. Any other row compares medians." * (1 in rounds))
 
 
+def connections(report: Json) -> str:
+    """Describes the connections of the curve's load."""
+    loads = [one.median_result["run"] for one in figures.curve(report)]
+    if not loads:
+        return ""
+    counts = " to ".join(dict.fromkeys(f"{load['connections']:,}" for load in (loads[0], loads[-1])))
+    return (f"The load has only {counts} connections, each with at least "
+            f"{min(load['streams'] for load in loads):,} reads in flight.")
+
+
+def summary(report: Json) -> str:
+    """Returns the README's paragraph and plot."""
+    if len(curve := figures.curve(report)) < 2:
+        return ""
+    notice = (f"{NO_HOSTS} In this plot, one machine emulates every server with one core, and without network delay."
+              if emulated(report) else text.machines_text(report))
+    gain = (f"Adding {text.added(curve[0], curve[-1])}, which makes {text.growth(curve[0], curve[-1])}, gives "
+            f"{figures.ratio(curve[-1], curve[0])} the reads.")
+    return text.paragraphs(f"{notice}\n{gain} {text.estimate(report)}".rstrip() + f"\n{connections(report)} "
+                           "With one in flight, a read takes several times the CPU.", PLOT.format("docs/"))
+
+
 def fields(report: Json | None) -> dict[str, str]:
     if not report:
         return dict.fromkeys(("scale_out", "scale_out_machines", "scale_out_summary", "scale_out_details"),
@@ -96,9 +119,6 @@ def fields(report: Json | None) -> dict[str, str]:
     load = (f"Clients read {args['keys']:,} keys at random, as fast as they can, while learners and proxies are added "
             f"to {args['voters']} voters.")
     machines = "Each server has one emulated core." if emulated(report) else text.machines_text(report)
-    notice = ("**The measured rates are [emulated](docs/benchmarks.md#how-it-scales):** one machine plays every "
-              "server, each with one slowed core and clock, and without network delay."
-              if emulated(report) else machines)
     proxies = text.curve_table(report, "proxies")
     headline = text.headline(report) + f"\n{BALANCED}" * bool(figures.curve(report, "haproxy"))
     estimate = text.estimate(report)
@@ -106,13 +126,14 @@ def fields(report: Json | None) -> dict[str, str]:
         "scale_out_machines": "Emulated machines, without etcd" if emulated(report) else "Real cores",
         "scale_out": text.paragraphs(
             EMULATION * emulated(report), "[Measure scale-out](operating/scale-out.md) on your own machines before you "
-            "rely on a gain.", "### Read scale-out", estimate and f"{estimate} {ESTIMATE}", PLOT.format(""),
-            f"{load} {machines}\n{headline}",
+            "rely on a gain.", "### Read scale-out", f"{load} {machines}\n{headline}", PLOT.format(""),
+            estimate and f"{estimate} {ESTIMATE}",
+            f"{connections(report)} That is the cheapest kind of load: with one read on each of [many connections]"
+            "(#many-connections), a read takes several times the CPU on real cores.",
             "Every learner applies every write, so the gain shrinks as the share of writes grows. Samples last "
             f"{args['seconds']:g} s, and the machine's speed varies between rows, so compare rates only within a row.",
             gains_table(report), describe(report), text.caveats(report)),
-        "scale_out_summary": text.paragraphs(
-            estimate, PLOT.format("docs/"), f"{notice}\n{load}\n{headline} {describe_build(report)}."),
+        "scale_out_summary": summary(report),
         "scale_out_details": text.paragraphs(
             describe(report), text.method(report), text.curve_table(report, "reads", "haproxy", "etcd"),
             proxies and f"![{text.PLOTS['proxies']}]({PROXIES_PLOT})", proxies, text.workloads_table(report),

@@ -28,13 +28,6 @@ GO_SETTINGS = {"CGO_ENABLED": "0", "GOFLAGS": "-buildvcs=false", "GOTOOLCHAIN": 
 LATEST_GO_CLIENT_NEEDS = (1, 26)
 GITHUB_PATH = "github.com/team/coppice"  # Git maps it to a folder.
 MANUAL_PROXIES = "10.0.2.1:2379 10.0.2.2:2379"
-README_PROGRAM = """package main
-import ("context"; "fmt"; "os"; "time"; "coppice.example/coppice"; clientv3 "go.etcd.io/etcd/client/v3")
-func main() {{
-ctx, proxies := context.Background(), os.Args[1:]
-{}if err != nil {{ panic(err) }}
-}}
-"""
 
 
 class Rig:
@@ -206,10 +199,6 @@ def run_go_manual(rig, folder, source):
 
 def go_program_installs_from_a_checkout(rig, folder):
     run_go_manual(rig, folder, "$COPPICE")
-    (folder / "main.go").write_text(README_PROGRAM.format(*Page("README.md").code("go")))
-    with harness.coppice(1, 0, 2) as cluster:
-        output = rig.run(folder, f"go run . {cluster.node('p1').client} {cluster.node('p2').client}")
-    assert re.fullmatch(r"green (cache|bounded) \S+s\n", output), output
 
 
 def go_program_installs_from_git(rig, folder):

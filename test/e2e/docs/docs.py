@@ -290,6 +290,9 @@ def attach(block, shell):
     """Another Coppice stands in for etcd, because Debian's is too old to attach to."""
     old, = shell.serve("coppice-voter --name old --data-dir old")
     shell.run("ETCD=http://localhost:2379; etcdctl put first one")
+    trial, = shell.serve(*block("README", "--attach-etcd"))
+    assert "one" in shell.retry("coppicectl --endpoints=localhost:2479 get first"), "the README's voter has the key"
+    shell.stop(trial)
     shell.serve(*block("attach", "--name v1"))
     tried = shell.run_all(block("attach", "--keys-only"))
     assert "Mode: following" in tried and "first" in tried, tried

@@ -169,7 +169,7 @@ def fast_reads_are_measured_without_touching_other_sections(out):
     before, section, after = parts(out)
     assert (before, after) == parts(ROOT)[::2] and saved(out) == saved(ROOT)
     assert "smoke run" in section and "| - " not in section and "| 0% |" not in section, section
-    assert (out / "README.md").read_text().count("| Linearizable reads/s of one Go client, with batching |") == 1
+    assert (out / "README.md").read_text().count("| Linearizable reads per second of one Go client") == 1
 
 
 def only_a_complete_comparison_with_the_plain_build_is_published(out):
@@ -184,8 +184,8 @@ def only_a_complete_comparison_with_the_plain_build_is_published(out):
     run(*pgo, harness.BIN_DIR, "--out", out)
     page, readme = (out / "docs/benchmarks.md").read_text(), (out / "README.md").read_text()
     section = page.partition("### Without profile-guided optimization")[2].partition("\n## ")[0]
-    assert section.count("x |\n") == 6 and "smoke run" in section and saved(out) == saved(ROOT), section
-    assert "x the CPU per request." in readme and readme.count("\n") == (ROOT / "README.md").read_text().count("\n")
+    assert "in 6 of 6 rows" in section and "smoke run" in section and saved(out) == saved(ROOT), section
+    assert readme == (ROOT / "README.md").read_text()
     run("benchmarks.py", "--redraw", "--out", out)
     assert (out / "docs/benchmarks.md").read_text() == page
 
