@@ -10,42 +10,42 @@ markdown_extensions:
 nav:
   - Home: index.md
   - Using:
-      - using/getting-started.md
+      - start/try-it.md
       - using/consistency.md
       - using/read-leases.md
       - using/watches.md
-      - using/stamps.md
+      - reference/stamps.md
       - using/leases-and-locks.md
       - using/clients.md
-      - using/cpp-client.md
+      - reference/cpp-client.md
       - using/fast-reads.md
-      - using/differences-from-etcd.md
-      - using/alternatives.md
+      - start/differences-from-etcd.md
+      - start/what-it-is.md
   - Operating:
       - operating/install.md
-      - operating/clustering.md
-      - operating/helm.md
-      - operating/learners.md
-      - operating/load-balancers.md
-      - operating/security.md
-      - operating/sizing.md
-      - operating/scale-out.md
-      - operating/monitoring.md
-      - operating/status-page.md
-      - operating/maintenance.md
+      - operating/deploy.md
+      - operating/kubernetes.md
+      - operating/add-learners.md
+      - reference/load-balancers.md
+      - operating/secure.md
+      - operating/size.md
+      - internals/scale-out-benchmark.md
+      - operating/monitor.md
+      - reference/status-page.md
+      - operating/maintain.md
       - operating/members.md
-      - operating/upgrades.md
-      - operating/backup-and-restore.md
-      - operating/archive.md
-      - operating/namespaces.md
-      - operating/rate-limits.md
-      - operating/troubleshooting.md
-      - operating/tracing.md
-      - operating/undo.md
-      - operating/disaster-recovery.md
-      - operating/attach.md
-      - operating/migration.md
-      - operating/grpc-proxy.md
+      - operating/upgrade.md
+      - operating/back-up.md
+      - reference/archive-behaviour.md
+      - operating/share.md
+      - reference/rate-limits.md
+      - operating/troubleshoot.md
+      - reference/tracing.md
+      - using/history-and-undo.md
+      - operating/recover.md
+      - start/in-front-of-etcd.md
+      - operating/migrate.md
+      - reference/grpc-proxy.md
       - operating/kubernetes-store.md
   - Reference:
       - reference/glossary.md

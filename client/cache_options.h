@@ -12,7 +12,7 @@
 #include "common/base/time.h"
 #include "etcd/kv.pb.h"
 
-// What a program sees of a cache (docs/using/cpp-client.md).
+// What a program sees of a cache (docs/reference/cpp-client.md).
 
 namespace coppice::client {
 

@@ -105,7 +105,7 @@ bool TouchesKeys(const Reply& reply) {
 // disabled it sends no token. A `token` or `authorization` in a call's metadata overrides all this.
 //
 // With ClientOptions::caches, Range serves a serializable read within a cached prefix from memory,
-// and a bounded one if the cache can prove its bound (docs/using/cpp-client.md).
+// and a bounded one if the cache can prove its bound (docs/reference/cpp-client.md).
 //
 // Thread: any; each call blocks its caller. Outlives its watchers.
 class Client {
@@ -123,7 +123,7 @@ class Client {
                                         const CallOptions& options = {});
   Result<etcdserverpb::CompactionResponse> Compact(const etcdserverpb::CompactionRequest& request,
                                                    const CallOptions& options = {});
-  // The revision at a time, and the stamps of changes (docs/using/stamps.md). Both are
+  // The revision at a time, and the stamps of changes (docs/reference/stamps.md). Both are
   // linearizable. etcd answers kUnimplemented.
   Result<RevisionAtResponse> RevisionAt(const RevisionAtRequest& request,
                                         const CallOptions& options = {});

@@ -6,7 +6,7 @@
 #include "common/base/time.h"
 #include "common/node/lag.h"
 
-// How a voter or learner decides what it can serve. docs/operating/monitoring.md shows the result
+// How a voter or learner decides what it can serve. docs/reference/health.md shows the result
 // as a table, and condition_views.h turns it into health checks and status reports. Every
 // `const char*` here is a string literal or null. Pure.
 namespace coppice::node {

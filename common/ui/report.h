@@ -26,7 +26,7 @@ struct Roster {
 };
 
 // Report holds the latest news of each node, and makes the ClusterReport of them
-// (docs/operating/status-page.md). Pure. Thread: one loop's.
+// (docs/reference/status-page.md). Pure. Thread: one loop's.
 class Report {
  public:
   static constexpr std::size_t kNodesMax = 1000;

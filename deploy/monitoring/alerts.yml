@@ -1,4 +1,4 @@
-# Prometheus alerting rules for Coppice. docs/operating/monitoring.md explains how to load them.
+# Prometheus alerting rules for Coppice. docs/operating/monitor.md explains how to load them.
 # Other programs export etcd_* and grpc_* series too; coppice_build_info keeps them out.
 groups:
   - name: coppice-nodes
@@ -307,7 +307,7 @@ groups:
           summary: Voter {{ $labels.instance }} is stuck in a cutover, and etcd may refuse all writes.
           description: Restore the voters' quorum. Disarm etcd's alarm only after stopping Coppice for good.
 
-  # Only learners with --archive export these series. See docs/operating/backup-and-restore.md#gaps.
+  # Only learners with --archive export these series. See docs/operating/back-up.md#gaps.
   - name: coppice-archive
     rules:
       - alert: CoppiceArchiveTooOld

@@ -7,7 +7,7 @@
 #include "proxy/flags.h"
 #include "proxy/grpc_proxy/given_flags.h"
 
-// The flags of `etcd grpc-proxy start`, 3.4 to 3.7 (docs/operating/grpc-proxy.md). Thread: main's.
+// The flags of `etcd grpc-proxy start`, 3.4 to 3.7 (docs/reference/grpc-proxy.md). Thread: main's.
 namespace coppice::proxy {
 
 // Adds those that the common flags lack, so call it after registering these.

@@ -1,6 +1,6 @@
 #pragma once
 
-// What the leader sends to other processes and is sent by them, as docs/operating/sizing.md counts
+// What the leader sends to other processes and is sent by them, as docs/operating/size.md counts
 // it, with heartbeats of 100 ms. Messages are frames of the internal transport. tree_test.cc
 // compares this with a simulated cluster.
 namespace coppice::sim {

@@ -1,4 +1,4 @@
-"""Runs HAProxy with the configurations of docs/operating/load-balancers.md."""
+"""Runs HAProxy with the configurations of docs/reference/load-balancers.md."""
 
 import os
 import re

@@ -142,7 +142,7 @@ void Admission::Knows(const PeerAddress& peer, std::uint64_t known_as) {
         fmt::format("voter {} knows this voter by another data directory. Starting with an empty "
                     "one could lose acknowledged writes. Use the original directory or, if it is "
                     "lost, replace the member: `member remove`, `member add`, then start with "
-                    "--initial-cluster-state existing (docs/operating/members.md)",
+                    "--initial-cluster-state existing (docs/operating/recover.md)",
                     peer.name)));
   }
   const auto count = std::count_if(asking_.begin(), asking_.end(),

@@ -125,7 +125,7 @@ std::string Joining::WhyWaiting(const Status& reason) const {
   }
   return fmt::format(
       "waiting for a quorum of the other voters: {}. If half or more of the voters are lost, see "
-      "docs/operating/disaster-recovery.md",
+      "docs/operating/recover.md",
       failure);
 }
 

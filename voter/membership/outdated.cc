@@ -21,7 +21,7 @@ std::string DescribeOutdated(const std::string& data_dir) {
       "{} lacks log entries that this voter has acknowledged: it is an older copy, or its disk "
       "lost "
       "data. Mount the current directory, or replace the member, by hand or with --rejoin "
-      "(docs/operating/members.md)",
+      "(docs/operating/recover.md)",
       data_dir);
 }
 

@@ -5,7 +5,7 @@
 #include "absl/strings/ascii.h"
 
 // A namespace is a plain prefix, so /team-a contains /team-ab. These rules tell such an accident
-// from deliberate nesting (docs/operating/namespaces.md). Pure.
+// from deliberate nesting (docs/operating/share.md). Pure.
 namespace coppice::api {
 
 // A separator is any ASCII character other than a letter or digit. No namespace, which is the empty

@@ -5,7 +5,7 @@
 
 #include "common/base/status.h"
 
-// What a reply of S3 or STS means. docs/operating/archive.md shows the table. Pure.
+// What a reply of S3 or STS means. docs/reference/archive-behaviour.md shows the table. Pure.
 // Sources: the error codes in the API references of S3 and STS, the retry rules of AWS's SDKs,
 // MinIO's cmd/api-errors.go, and Ceph's pull request 68577.
 namespace coppice::archive {

@@ -52,7 +52,7 @@ std::string ShellPath(const std::string& path) {
 std::string MigrationAdvice(io::Disk& disk, const std::string& from, const std::string& to) {
   return fmt::format(
       "A cluster of several members must restore the same file on every member and start with "
-      "--initial-cluster (docs/operating/migration.md). To migrate, stop etcd cleanly{} and run: "
+      "--initial-cluster (docs/operating/migrate.md). To migrate, stop etcd cleanly{} and run: "
       "coppicectl "
       "snapshot restore {} --bump-revision=0 --skip-hash-check --data-dir {}",
       Holds(disk, to, "") ? fmt::format(", move {} away", to) : "",

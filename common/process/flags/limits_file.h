@@ -13,7 +13,7 @@
 #include "common/load/settings.h"
 #include "common/process/flags/command_line.h"
 
-// The file that --limits-file names (docs/operating/rate-limits.md).
+// The file that --limits-file names (docs/reference/rate-limits.md).
 namespace coppice::process {
 
 // Parsing the flag reads the file into `settings.limits`.

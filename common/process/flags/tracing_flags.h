@@ -9,7 +9,7 @@
 
 namespace coppice::process {
 
-// TracingFlags holds etcd's distributed tracing flags (docs/operating/tracing.md). Thread: main's.
+// TracingFlags holds etcd's distributed tracing flags (docs/reference/tracing.md). Thread: main's.
 struct TracingFlags {
   void Add(CommandLine& line);
   // After parsing: sets `collector`. As in etcd, the values are checked only if tracing is enabled.

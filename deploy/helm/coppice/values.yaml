@@ -1,4 +1,4 @@
-# docs/operating/helm.md explains the chart, and docs/reference/chart.md has details on these values.
+# docs/operating/kubernetes.md explains the chart, and docs/reference/chart.md has details on these values.
 
 image:
   # Build the image from deploy/container/Dockerfile, and put it where your nodes can get it.
@@ -19,7 +19,7 @@ flags:
   # The servers' default is one event loop for each CPU of the node, unless the pod has a CPU limit.
   threads: 2
 
-# The text of every node's limits file; see docs/operating/rate-limits.md. A change restarts no pod.
+# The text of every node's limits file; see docs/reference/rate-limits.md. A change restarts no pod.
 rateLimits: ""
 
 # A terminating pod serves for this long, while Services stop sending it new connections.
@@ -34,7 +34,7 @@ spread:
   nodes: preferred
 
 voters:
-  # Add or remove the members first; see docs/operating/helm.md.
+  # Add or remove the members first; see docs/operating/kubernetes.md.
   replicas: 3
   # An upgrade that changes `replicas` must repeat the new number here, to confirm that the members were changed.
   confirmReplicas: 0
@@ -46,7 +46,7 @@ voters:
   # A voter that has lost its volume replaces its member by itself, unless it is the only one or `bootstrap` is restore.
   rejoin: true
   storage:
-    # To raise it later, follow docs/operating/helm.md#grow-the-volumes.
+    # To raise it later, follow docs/operating/kubernetes.md#grow-the-volumes.
     size: 8Gi
     # Empty selects the default storage class.
     className: ""
@@ -148,7 +148,7 @@ tls:
     # Each gets a Secret NAME-client-USER, with a certificate whose common name is USER.
     users: [app]
 
-# Runs a new release in front of an existing etcd; see docs/operating/attach.md.
+# Runs a new release in front of an existing etcd; see docs/start/in-front-of-etcd.md.
 attach:
   # etcd's client URLs. The chart runs no backups while they are set, so remove them after a cutover.
   endpoints: []
@@ -181,7 +181,7 @@ backup:
   affinity: {}
   priorityClassName: ""
 
-# A continuous archive, which `url` or `existingClaim` turns on; see docs/operating/helm.md.
+# A continuous archive, which `url` or `existingClaim` turns on; see docs/operating/kubernetes.md.
 # Set its other flags, such as archive-retention, in learners.flags.
 archive:
   # s3://BUCKET/PREFIX. Give each release its own prefix.

@@ -50,7 +50,7 @@ def writing(store, keys, expected):
 
 
 def the_manual_recovers_keys_under_concurrent_writes(store):
-    page = Page("docs/operating/undo.md")
+    page = Page("docs/using/history-and-undo.md")
     assert re.search(r"^## (.*)", page.prose, re.M)[1] == "Someone deleted keys"
     for compacted in (False, True):
         store.delete("/app/")

@@ -18,7 +18,7 @@ from support.docs_pages import Page
 from support.network import AS_ROOT, PATIENCE_S, add_root, await_log, await_ok, request, run, serves, url
 
 PREFIX = "___grpc_proxy_endpoint"
-PAGE = "docs/operating/grpc-proxy.md"
+PAGE = "docs/reference/grpc-proxy.md"
 PROXY = os.path.join(harness.BIN_DIR, "coppice-proxy")
 # The flags of the commands in etcd's op-guide/grpc_proxy.md, with this suite's addresses.
 RESOLVER = f"--advertise-client-url={{listen}} --resolver-prefix={PREFIX} --resolver-ttl=60"

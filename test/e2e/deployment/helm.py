@@ -47,7 +47,7 @@ class Operator:
         (self.folder / "bin" / "helm").symlink_to(helm)
         self.env = dict(plane.environment, HOME=str(self.folder),
                         PATH=f"{self.folder}/bin:{os.path.abspath(harness.BIN_DIR)}:{os.environ['PATH']}")
-        self.blocks = Page("docs/operating/helm.md").code("sh")
+        self.blocks = Page("docs/operating/kubernetes.md").code("sh")
         self.followed = set()
 
     def run(self, script, fails=False):

@@ -281,7 +281,7 @@ def the_archive_gets_its_flags_and_secrets(helm):
                 | {each["mountPath"]: sources[each["name"]] for each in container["volumeMounts"]
                    if "archive" in each["name"]})
     login, tls = "/etc/coppice/archive-login", "/etc/coppice/archive-tls"
-    example, = Page("docs/operating/helm.md").code("yaml")
+    example, = Page("docs/operating/kubernetes.md").code("yaml")
     assert settings("-f", "-", text=example) == {
         "--archive": "s3://backups/coppice", "--archive-region": "eu-west-1", "--archive-retention": "720h",
         "--archive-credentials-file": f"{login}/credentials", login: "archive-login"}
@@ -358,7 +358,7 @@ def generated_keys_are_pkcs8(helm):
 
 def no_upgrade_in_the_manual_can_time_out(_helm):
     """Helm forgets the values of an upgrade that timed out, so the next one would undo it."""
-    assert_none(command for block in Page("docs/operating/helm.md").code("sh")
+    assert_none(command for block in Page("docs/operating/kubernetes.md").code("sh")
                 for command in block.replace("\\\n", "").splitlines()
                 if command.startswith("helm upgrade") and "--wait" in command)
 

@@ -19,7 +19,7 @@ from support.docs_pages import Page
 from support.shell import Shell, for_voters, start_voters
 
 PAGE = Page("docs/operating/kubernetes-store.md")
-SECURITY = Page("docs/operating/security.md")
+SECURITY = Page("docs/operating/secure.md")
 API_ADDRESS = "10.0.3.1"
 ADDRESSES = ["10.0.0.1", "10.0.0.2", "10.0.0.3", "10.0.2.1", "10.0.2.2", API_ADDRESS]
 # kubeadm would look for a default route to choose the address.

@@ -1,5 +1,5 @@
 #!/usr/bin/python3
-"""Runs clients through Debian's nginx, with the configurations of docs/operating/load-balancers.md.
+"""Runs clients through Debian's nginx, with the configurations of docs/reference/load-balancers.md.
 
   nginx.py          the quick cases; for idle streams, nginx's default timeouts are shortened
   nginx.py long     planned stops, and streams that are idle for longer than the real default of a minute
@@ -327,7 +327,7 @@ def main():
         sys.exit("nginx is missing; deploy/setup.sh --all installs it")
     results = harness.Results()
     with harness.coppice(1, 0, 3) as cluster:
-        for mode, recipe in zip(("TCP", "gRPC"), Page("docs/operating/load-balancers.md").code("nginx"), strict=True):
+        for mode, recipe in zip(("TCP", "gRPC"), Page("docs/reference/load-balancers.md").code("nginx"), strict=True):
             (long_cases if sys.argv[1:] else quick_cases)(results, cluster, mode, recipe)
     return results.close()
 

@@ -43,18 +43,18 @@ NOT_RUN = {
 # Pages whose examples another suite runs.
 OTHER_SUITES = {
     "docs/using/fast-reads.md": "fast_reads.py",
-    "docs/using/stamps.md": "stamps.py",
-    "docs/operating/grpc-proxy.md": "grpc_proxy_flags.py",
-    "docs/operating/helm.md": "helm.py",
+    "docs/reference/stamps.md": "stamps.py",
+    "docs/reference/grpc-proxy.md": "grpc_proxy_flags.py",
+    "docs/operating/kubernetes.md": "helm.py",
     "docs/operating/install.md": "packages.py, containers.py and from_source.py",
     "docs/operating/kubernetes-store.md": "kube_manual.py",
 }
 # Sections whose examples another suite runs.
 OTHER_SECTIONS = {
-    "docs/operating/backup-and-restore.md": {"Archive continuously": "archive.py"},
-    "docs/operating/disaster-recovery.md": dict.fromkeys(("Recover the data from a learner", "Kept stores"),
+    "docs/operating/back-up.md": {"Archive continuously": "archive.py"},
+    "docs/operating/recover.md": dict.fromkeys(("Recover the data from a learner", "Kept stores"),
                                                          "kept_stores.py"),
-    "docs/operating/undo.md": {"Undo from the archive": "archive.py"},
+    "docs/using/history-and-undo.md": {"Undo from the archive": "archive.py"},
 }
 ADDRESSES = ["10.0.0.1", "10.0.0.2", "10.0.0.3", "10.0.0.4", "10.0.0.7", "10.0.1.1", "10.0.1.2", "10.0.2.1", "10.0.2.2"]
 
@@ -248,7 +248,7 @@ def turn_on_peer_secret(block, shell):
     logs = start_voters(shell, block("clustering", "coppice-voter"))
     shell.run_all(block("security", "openssl rand"))
     optional, = block("security", "--peer-secret-optional")
-    shown = Page("docs/operating/security.md").section("Turn on the peer secret").code("text")[0].splitlines()
+    shown = Page("docs/operating/secure.md").section("Turn on the peer secret").code("text")[0].splitlines()
     for step in (optional, optional.replace("--peer-secret-optional", "")):
         for number, command in enumerate(for_voters(step)):
             shell.stop(logs[number])

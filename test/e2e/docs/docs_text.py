@@ -28,7 +28,7 @@ RELEASE = re.compile(
     rf"\b(?:releases?|versions?|Coppice|before|since|until|(?:older|newer|earlier|later)\s+than|runs?|running|in"
     rf"|(?:{NODE}|those)\s+(?:of|after|from)|(?:upgrad\w+|downgrad\w+|back|rollback)\s+(?:from|to))\s+{NUMBER}{NO_UNIT}"
     rf"|(?<![\w.]){NUMBER}(?:'s\b|\s+(?:or|and)\s+(?:later|earlier|newer|older)\b|\s+{NODE}\b)", re.I)
-MAY_NAME_RELEASES = ("CHANGELOG.md", "docs/operating/upgrades.md", "docs/internals/")
+MAY_NAME_RELEASES = ("CHANGELOG.md", "docs/operating/upgrade.md", "docs/internals/")
 WITH_GENERATED_FIGURES = ("README.md", "docs/benchmarks.md")
 NAMES_MEASURED_BUILD = re.compile(r"(?!\|).*(\bmeasured\b|Coppice \S+ and etcd \d)", re.S | re.I)  # not a table
 
@@ -157,7 +157,7 @@ def other_numbers_are_no_releases():
         Page("planted.md", f"Coppice 0.{own_release()}.0 is release 0.{own_release()}."),
         Page("docs/benchmarks.md", "Coppice 0.15.0, commit `a948bf4`, measured on 2027-01-02."),
         Page("docs/benchmarks.md", "Coppice 0.15.0 and etcd 3.7.1 run in turn."),
-        Page("docs/operating/upgrades.md", "Releases before 0.15 need more memory.")])
+        Page("docs/operating/upgrade.md", "Releases before 0.15 need more memory.")])
 
 
 def main():

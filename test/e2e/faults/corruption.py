@@ -96,7 +96,7 @@ def is_refused(cluster):
 
 
 def is_replaced(cluster):
-    """As docs/operating/disaster-recovery.md says: writes are refused meanwhile, changes of the members are not."""
+    """As docs/operating/recover.md says: writes are refused meanwhile, changes of the members are not."""
     endpoint = cluster.node("p1").client
     etcdctl(endpoint, "member", "remove", member_id(cluster, "v2"))
     etcdctl(endpoint, "alarm", "disarm")

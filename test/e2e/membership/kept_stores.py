@@ -107,7 +107,7 @@ def a_kept_store_is_reported_until_it_is_deleted():
 
 def the_manual_gets_all_keys_back():
     def run(text):
-        page = Page("docs/operating/disaster-recovery.md").section("Recover the data from a learner", "Kept stores")
+        page = Page("docs/operating/recover.md").section("Recover the data from a learner", "Kept stores")
         command, = [line for block in page.shell_blocks() for line in block if text in line]
         subprocess.run(command.replace("10.0.1.1:2379", cluster.node("l1").client), shell=True, check=True,
                        cwd=cluster.folder, env=dict(os.environ, PATH=f"{harness.BIN_DIR}:{os.environ['PATH']}"))

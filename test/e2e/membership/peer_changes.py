@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""The peer port's procedures in docs/operating/security.md, with authentication on and a client at every node.
+"""The peer port's procedures in docs/operating/secure.md, with authentication on and a client at every node.
 
 Where namespaces are permitted, the nodes use an address that is not loopback, so that they count as other hosts
 (see peer_access.py).

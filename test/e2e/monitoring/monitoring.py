@@ -1,5 +1,5 @@
 #!/usr/bin/python3
-"""Follows docs/operating/monitoring.md: Prometheus scrapes a 5 + 5 + 2 cluster with the files in deploy/monitoring,
+"""Follows docs/operating/monitor.md: Prometheus scrapes a 5 + 5 + 2 cluster with the files in deploy/monitoring,
 unchanged. Under load every alert and panel must find its series, and alerts must fire when nodes stop.
 
 It runs in a network namespace, because the page names fixed ports. It takes about three minutes, most of it waiting
@@ -25,7 +25,7 @@ from support.network import namespaces
 from support.shell import Shell
 
 FOLDER = ROOT / "deploy" / "monitoring"
-PAGE = Page("docs/operating/monitoring.md")
+PAGE = Page("docs/operating/monitor.md")
 PROMETHEUS = "127.0.0.1:9090"
 BASE_PORT = 24000  # of deploy/local.sh
 ALERT_WAIT_S = 240

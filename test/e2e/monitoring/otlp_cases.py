@@ -209,7 +209,7 @@ def exiting_sends_the_queued_spans():
 @contextlib.contextmanager
 def from_config_file(program, collector):
     """Runs a server with the manual's settings, tracing every request, and gives its client address."""
-    (settings,) = Page("docs/operating/tracing.md").code("yaml")
+    (settings,) = Page("docs/reference/tracing.md").code("yaml")
     settings = re.sub(r"(?<=address: ).*", collector.address, re.sub(r"(?<=rate: ).*", "1000000", settings))
     client, peer = free_address(), free_address()
     with tempfile.TemporaryDirectory() as folder:

@@ -76,7 +76,7 @@ deletes their emptyDirs, from Kubernetes 1.37 all at once. Scaling down also del
 {{- end }}
 {{- $override := printf "%d-%s" .Release.Revision (trunc 8 $hash) }}
 {{- if and $action (ne (.Values.learners.forceRestart | default "") $override) }}
-{{- fail (printf "this upgrade %s, which deletes their data, but none is ready, so that may be the last copy: repair the cluster first, or back up the learners (docs/operating/disaster-recovery.md) and add --set learners.forceRestart=%s" $action $override) }}
+{{- fail (printf "this upgrade %s, which deletes their data, but none is ready, so that may be the last copy: repair the cluster first, or back up the learners (docs/operating/recover.md) and add --set learners.forceRestart=%s" $action $override) }}
 {{- end }}
 {{- end }}
 {{- end }}
@@ -93,7 +93,7 @@ deletes their emptyDirs, from Kubernetes 1.37 all at once. Scaling down also del
 {{- $after = print (include "coppice.bytes" $storage.size) " " ($storage.className | default "") }}
 {{- end }}
 {{- if ne $before $after }}
-{{- fail (printf "%ss.storage cannot change while the StatefulSet %s exists: follow docs/operating/helm.md#grow-the-volumes" $component .metadata.name) }}
+{{- fail (printf "%ss.storage cannot change while the StatefulSet %s exists: follow docs/operating/kubernetes.md#grow-the-volumes" $component .metadata.name) }}
 {{- end }}
 {{- end }}
 {{- end }}
@@ -183,7 +183,7 @@ deletes their emptyDirs, from Kubernetes 1.37 all at once. Scaling down also del
 {{- fail "tls.peer.enabled cannot change, because voters with and without TLS cannot talk during a rolling restart: uninstall, which keeps the voters' volumes, and install again" }}
 {{- end }}
 {{- if and (ne $before $after) (or (ne $.Values.voters.bootstrap "join") (ne (int $.Values.voters.confirmReplicas) $after)) }}
-{{- fail (printf "voters.replicas would change from %d to %d: first add or remove the members with coppicectl, then also set voters.bootstrap=join,voters.confirmReplicas=%d (docs/operating/helm.md)" $before $after $after) }}
+{{- fail (printf "voters.replicas would change from %d to %d: first add or remove the members with coppicectl, then also set voters.bootstrap=join,voters.confirmReplicas=%d (docs/operating/kubernetes.md)" $before $after $after) }}
 {{- end }}
 {{- if and (gt $before 2) (le (mul 2 $after) $before) }}
 {{- fail (printf "voters.replicas would fall from %d to %d, which is not a quorum: remove fewer voters at a time" $before $after) }}
