@@ -152,7 +152,7 @@ std::optional<Limit> Backlog(const Tier& tier, Measure waiting, double threshold
 class CapacityFinder {
  public:
   explicit CapacityFinder(NodeViews nodes)
-      : leader_id_(FindLeader(nodes)), quorum_(static_cast<std::size_t>(QuorumOf(nodes).needed)) {
+      : leader_id_(FindLeader(nodes)), quorum_(static_cast<std::size_t>(QuorumOf(nodes).needed())) {
     for (const NodeView& node : nodes) {
       if (node.figures != nullptr) Classify(node);
     }

@@ -78,7 +78,8 @@ void Gatherer::ScheduleTick() {
   due_ = loop_.now() + kPause;
   idle_timer_ = loop_.RunAt(due_, [this] {
     NoticeStall();
-    loop_.now() - round_at_ < kIdleAfter || round_timer_ != 0 ? ScheduleTick() : Sleep();
+    if (loop_.now() - round_at_ >= kIdleAfter && round_timer_ == 0) return Sleep();
+    ScheduleTick();
   });
 }
 
@@ -211,8 +212,9 @@ void Gatherer::OnFrame(links::Link& link, const io::Frame& frame) {
   if (connection.peer().node_id != link.tag) return;
   if (frame.type == io::kFiguresFrame) {
     Sample sample;
-    if (DecodeSample(frame.payload, sample) && sample.own().id() == id.value())
+    if (DecodeSample(frame.payload, sample) && sample.own().id() == id.value()) {
       OnSample(std::move(sample));
+    }
   }
 }
 

@@ -16,6 +16,23 @@ ClusterReport ReportOf(const std::string& text) {
   return FromText<ClusterReport>(text);
 }
 
+void ExpectMappedTypes(const google::protobuf::Descriptor& type) {
+  using Field = google::protobuf::FieldDescriptor;
+  for (int i = 0; i < type.field_count(); ++i) {
+    const Field& field = *type.field(i);
+    if (field.json_name()[0] == '-') continue;
+    if (field.message_type() != nullptr) {
+      ExpectMappedTypes(*field.message_type());
+    } else if (field.cpp_type() != Field::CPPTYPE_UINT64) {
+      EXPECT_FALSE(field.is_repeated() || field.cpp_type() == Field::CPPTYPE_FLOAT) << field.name();
+    }
+  }
+}
+
+TEST(ReportJson, MapsTheTypeOfEveryField) {
+  ExpectMappedTypes(*ClusterReport::descriptor());
+}
+
 TEST(ReportJson, HasNumbersZerosAndNulls) {
   json got = json::parse(ReportJson(ReportOf(R"(
       nodes { id: 0xfedcba9876543210 name: "\"\\\n\xff" role: PROXY lag: 0 }
