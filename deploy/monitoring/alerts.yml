@@ -317,6 +317,16 @@ groups:
         annotations:
           summary: The archive of {{ $labels.instance }} is more than five minutes old.
           description: Read its log, and check that it can write to the target and list it, and whether the learner is stale.
+      # The other archive alerts end with the learner's series, such as when it is removed or loses its --archive.
+      - alert: CoppiceArchiverGone
+        expr: |
+          count by (job) (max_over_time(coppice_archive_age_seconds[1d]))
+          unless count by (job) (coppice_archive_age_seconds)
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: No learner of {{ $labels.job }} archives any more.
+          description: Start a learner with --archive. If you have stopped archiving on purpose, this alert ends after a day.
       # A gap that is found at the start precedes the first scrape, so the counter never appears to rise.
       - alert: CoppiceArchiveGap
         expr: |

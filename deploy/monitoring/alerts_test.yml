@@ -709,6 +709,23 @@ tests:
               summary: The archive of a is more than five minutes old.
               description: Read its log, and check that it can write to the target and list it, and whether the learner is stale.
 
+  - name: the last archiving learner goes, but not one that is replaced
+    interval: 1m
+    input_series:
+      - {series: 'coppice_archive_age_seconds{job="coppice", instance="a"}', values: '1x4 stale'}
+      - {series: 'coppice_archive_age_seconds{job="other", instance="b"}', values: '1x4 stale'}
+      - {series: 'coppice_archive_age_seconds{job="other", instance="c"}', values: '_x8 1x20'}
+    alert_rule_test:
+      - {alertname: CoppiceArchiverGone, eval_time: 14m}
+      - alertname: CoppiceArchiverGone
+        eval_time: 20m
+        exp_alerts:
+          - exp_labels: {job: coppice, severity: warning}
+            exp_annotations:
+              summary: No learner of coppice archives any more.
+              description: Start a learner with --archive. If you have stopped archiving on purpose, this alert ends after a day.
+      - {alertname: CoppiceArchiverGone, eval_time: 25h}
+
   - name: a new gap, also before the first scrape, but not an old gap or a clean restart
     interval: 1m
     input_series:
