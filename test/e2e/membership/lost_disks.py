@@ -12,7 +12,7 @@ import tempfile
 import harness
 from harness import etcdctl
 
-SAYS_SO = ("cannot start: ", "knows this voter by another data directory", "docs/operating/members.md")
+SAYS_SO = ("cannot start: ", "knows this voter by another data directory", "docs/operating/recover.md")
 
 
 @contextlib.contextmanager
