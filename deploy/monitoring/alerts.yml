@@ -307,7 +307,7 @@ groups:
           summary: Voter {{ $labels.instance }} is stuck in a cutover, and etcd may refuse all writes.
           description: Restore the voters' quorum. Disarm etcd's alarm only after stopping Coppice for good.
 
-  # Only learners with --archive export these series. See docs/operating/back-up.md#gaps.
+  # Only learners with --archive export these series. See docs/operating/archive.md.
   - name: coppice-archive
     rules:
       - alert: CoppiceArchiveTooOld

@@ -34,7 +34,7 @@ class Manual:
 
     def __init__(self, cluster, archive):
         self.cluster, self.archive = cluster, archive
-        sections = (Page("docs/operating/back-up.md").section("Archive continuously"),
+        sections = (Page("docs/operating/archive.md"),
                     Page("docs/using/history-and-undo.md").section("Undo from the archive"))
         self.lines = [line for section in sections for block in section.shell_blocks() for line in block]
         self.unused = set(self.lines)
@@ -401,7 +401,7 @@ def minio_holds_an_archive_with_object_lock():
     if not minio:
         raise harness.Skip("MinIO is not available")
     with s3.minio(minio) as endpoint:
-        rules, = Page("docs/reference/archive-behaviour.md").code("json")
+        rules, = Page("docs/operating/archive.md").code("json")
         configure_bucket(endpoint, "lifecycle", "LifecycleConfiguration", json.loads(rules))
         configure_bucket(endpoint, "object-lock", "ObjectLockConfiguration", {
             "ObjectLockEnabled": "Enabled", "Rule": {"DefaultRetention": {"Mode": "COMPLIANCE", "Days": 1}}})
