@@ -37,6 +37,7 @@ NOT_RUN = {
     "prom": "monitoring.py runs prometheus and promtool",
     **{f"coppicectl {words}": "undo.py runs it"
        for words in ("snapshot save incident.db", "history", "diff", "undo", "snapshot extract")},
+    **dict.fromkeys(("systemctl ", "coppicectl snapshot status /var/"), "packages.py runs the backup timer"),
     "deploy/fuzz.py": "covered by the fuzz step",
     "deploy/chaos.sh": "covered by the e2e and hostile steps",
 }
@@ -45,13 +46,13 @@ OTHER_SUITES = {
     "docs/using/fast-reads.md": "fast_reads.py",
     "docs/reference/stamps.md": "stamps.py",
     "docs/reference/grpc-proxy.md": "grpc_proxy_flags.py",
+    "docs/operating/archive.md": "archive.py",
     "docs/operating/kubernetes.md": "helm.py",
     "docs/operating/install.md": "packages.py, containers.py and from_source.py",
     "docs/operating/kubernetes-store.md": "kube_manual.py",
 }
 # Sections whose examples another suite runs.
 OTHER_SECTIONS = {
-    "docs/operating/back-up.md": {"Archive continuously": "archive.py"},
     "docs/operating/recover.md": dict.fromkeys(("Recover the data from a learner", "Kept stores"),
                                                          "kept_stores.py"),
     "docs/using/history-and-undo.md": {"Undo from the archive": "archive.py"},
@@ -155,40 +156,40 @@ def start_all_tiers(block, shell):
 def maintain_and_restore(block, shell):
     voters = start_all_tiers(block, shell)
     shell.run_all(block("monitoring", "readyz"))
-    eventually(lambda: '"cluster_version":"0.18"' in shell.run_all(block("upgrades", "cluster")), 30)
-    assert "version 0.17" in shell.run_all(block("upgrades", "enable")), "the downgrade lowers the cluster version"
-    assert "version 0.18" in shell.run_all(block("upgrades", "cancel")), "canceling raises it again"
+    eventually(lambda: '"cluster_version":"0.18"' in shell.run_all(block("upgrade", "cluster")), 30)
+    assert "version 0.17" in shell.run_all(block("upgrade", "enable")), "the downgrade lowers the cluster version"
+    assert "version 0.18" in shell.run_all(block("upgrade", "cancel")), "canceling raises it again"
     for text in ("hashkv", "compaction"):
-        shell.run_all(block("maintenance", text))
-    shell.run_all(block("backup-and-restore", "snapshot save") + block("backup-and-restore", "--stdout"))
+        shell.run_all(block("maintain", text))
+    shell.run_all(block("back-up", "snapshot save") + block("back-up", "--stdout"))
     shell.stop(*voters)
-    assert "Snapshot saved" in shell.run_all(block("backup-and-restore", "--allow-unconfirmed"))
-    assert "applied index" in shell.run_all(block("backup-and-restore", "save --data-dir"))
-    shell.run_all(block("backup-and-restore", "--continued-by"))
-    shell.run_all(for_voters(*block("backup-and-restore", "snapshot restore")))
-    start_voters(shell, block("backup-and-restore", "coppice-voter"))
-    count = shell.retry(*block("backup-and-restore", "--count-only"))
+    assert "Snapshot saved" in shell.run_all(block("back-up", "--allow-unconfirmed"))
+    assert "applied index" in shell.run_all(block("back-up", "save --data-dir"))
+    shell.run_all(block("archive-behaviour", "--continued-by"))
+    shell.run_all(for_voters(*block("back-up", "snapshot restore")))
+    start_voters(shell, block("back-up", "coppice-voter"))
+    count = shell.retry(*block("back-up", "--count-only"))
     assert '"Count" : 1' in count and '"Revision" : 100000000' in count, count
 
 
 def replace_and_recover(block, shell):
     v1, v2, v3 = start_all_tiers(block, shell)
     shell.stop(v3)
-    export, members, remove = block("members", "member remove")
+    export, members, remove = block("recover", "member remove")
     shell.run(export)
     member = re.search(r"^(\w+), \w+, v3,", shell.retry(members), re.M)[1]
     shell.retry(re.sub(r"[0-9a-f]{16}", member, remove))
-    shell.retry(*block("members", "member add"))
-    v4, = shell.serve(*block("members", "coppice-voter"))
-    shell.retry(*block("members", "readyz"))
+    shell.retry(*block("recover", "member add"))
+    v4, = shell.serve(*block("recover", "coppice-voter"))
+    shell.retry(*block("recover", "readyz"))
     assert "world" in shell.retry("etcdctl_at 10.0.0.4 get hello"), "the new voter has the key"
 
     shell.stop(v2, v4)
-    status = shell.run_all(block("disaster-recovery", "endpoint status"))
+    status = shell.run_all(block("recover", "endpoint status"))
     assert status.count("RaftAppliedIndex") == 2, status
     shell.stop(v1)
-    shell.run_all(block("disaster-recovery", "survivor.db"))
-    shell.serve(*block("disaster-recovery", "--force-new-cluster"))
+    shell.run_all(block("recover", "survivor.db"))
+    shell.serve(*block("recover", "--force-new-cluster"))
     assert "world" in shell.run("etcdctl_at 10.0.0.1 get hello"), "the survivor has the key"
 
 
@@ -270,17 +271,18 @@ def add_users(block, shell):
 def migrate(block, shell):
     with etcd() as old:
         shell.run(f"OLD={old['client']}; NEW=localhost:2379; etcdctl --endpoints=$OLD put old one")
-        shell.run_all(block("migration", "$OLD snapshot save"))
+        shell.run_all(block("migrate", "$OLD snapshot save"))
         voter, = shell.serve("coppice-voter --name v1 --data-dir v1")
-        counts = [shell.run(command) for command in block("migration", "--count-only")]
+        counts = [shell.run(command) for command in block("migrate", "--count-only")]
         revisions = [re.search(r'"Revision" : (\d+)', count)[1] for count in counts]
         assert revisions[0] == revisions[1] and all('"Count" : 1' in count for count in counts), counts
 
-        mirror = shell.start(*block("migration", "make-mirror"))
+        mirror = shell.start(*block("migrate", "make-mirror"))
         shell.run("etcdctl --endpoints=$OLD put new two")
         shell.retry("etcdctl --endpoints=$NEW get new | grep two")
         shell.stop(mirror)
-    *commands, start = block("migration", "--data-dir default.etcd")
+    *commands, start = block("migrate", "--data-dir default.etcd")
+    shell.run('etcdutl() { etcdctl "$@"; }')  # As the page says for etcd 3.4, which is Debian's.
     shell.run_all(commands)
     shell.stop(voter)
     shell.serve(start)
@@ -294,17 +296,17 @@ def attach(block, shell):
     trial, = shell.serve(*block("README", "--attach-etcd"))
     assert "one" in shell.retry("coppicectl --endpoints=localhost:2479 get first"), "the README's voter has the key"
     shell.stop(trial)
-    shell.serve(*block("attach", "--name v1"))
-    tried = shell.run_all(block("attach", "--keys-only"))
+    shell.serve(*block("in-front-of-etcd", "--name v1"))
+    tried = shell.run_all(block("in-front-of-etcd", "--keys-only"))
     assert "Mode: following" in tried and "first" in tried, tried
     assert "two" in shell.run("coppicectl put second two && etcdctl get second"), "the write reaches etcd"
-    add, voter = block("attach", "member add")
+    add, voter = block("migrate", "member add")
     shell.retry(add)
     shell.serve(voter)
     shell.retry(add.replace("v2", "v3").replace("0.0.2", "0.0.3"))
     shell.serve(voter.replace("v2", "v3").replace("0.0.2", "0.0.3") + ",v2=http://10.0.0.2:2380")
-    assert "Direct use of http://localhost:2379" in shell.run_all(block("attach", "--direct-use"))
-    assert "the mode is own" in shell.retry(*block("attach", "cutover"))
+    assert "Direct use of http://localhost:2379" in shell.run_all(block("migrate", "--direct-use"))
+    assert "the mode is own" in shell.retry(*block("migrate", "attach cutover"))
     assert "corrupt cluster" in shell.run("! etcdctl put third three"), "etcd is fenced"
     shell.stop(old)
     assert "two" in shell.run("coppicectl put third three && coppicectl get second"), "Coppice serves alone"
