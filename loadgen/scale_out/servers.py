@@ -17,7 +17,7 @@ from .hosts import Host, call_all
 from .machines import Machines
 from .plan import Cell
 
-HAPROXY_PAGE = Path(ROOT, "docs", "operating", "load-balancers.md")
+HAPROXY_PAGE = Path(ROOT, "docs", "operating", "add-learners.md")
 
 
 @dataclass(frozen=True)

@@ -1,4 +1,4 @@
-"""Runs HAProxy with the configurations of docs/reference/load-balancers.md."""
+"""Runs HAProxy with the configurations of docs/operating/add-learners.md and docs/reference/load-balancers.md."""
 
 import os
 import re
@@ -7,17 +7,18 @@ import subprocess
 import tempfile
 
 from support import harness
+from support.docs_pages import Page
 from support.etcdctl_load import BACK_S
 from support.harness import etcdctl
 
-PAGE = os.path.join(harness.ROOT, "docs", "operating", "load-balancers.md")
+PAGE = Page("docs/operating/add-learners.md")
+REFERENCE = Page("docs/reference/load-balancers.md")
 
 
 def recipes():
-    """(the configurations, in order; the --shutdown-delay) of the page."""
-    with open(PAGE, encoding="utf-8") as f:
-        text = f.read()
-    return re.findall(r"^```haproxy\n(.*?)^```$", text, re.M | re.S), re.search(r"--shutdown-delay=\w+", text).group()
+    """((the configuration for TCP, that for HTTP/2), the --shutdown-delay) of the pages."""
+    return ((*PAGE.code("haproxy"), *REFERENCE.section("Balance requests").code("haproxy")),
+            re.search(r"--shutdown-delay=\w+", PAGE.text).group())
 
 
 def with_addresses(recipe, nodes, port):
@@ -26,11 +27,11 @@ def with_addresses(recipe, nodes, port):
         text, found = re.subn(pattern, by, text)
         assert found == count, f"{pattern} is there {found} times, not {count}"
         return text
-    text = replace(r"(?<=bind ):2379\b", f"{harness.HOST}:{port}", recipe, 1)
+    text = replace(r"(?<=bind )[\d.]*:2379\b", f"{harness.HOST}:{port}", recipe, 1)
     # Each node has its own metrics port here.
     text = replace(r"(?<= check) port 2381\b", "", text, 1)
-    options = re.search(r"server p1 10\.0\.2\.1:2379(.*)", text)[1]
-    text = replace(rf" +server p\d 10\.0\.2\.\d:2379{re.escape(options)}\n", "", text, 3)
+    options = re.search(r" server \w+ [\d.]+:2379(.*)", text)[1]
+    text = replace(rf" +server \w+ [\d.]+:2379{re.escape(options)}\n", "", text, text.count("  server "))
     return text + "".join(f"    server {node.name} {node.client}{options} port {node.metrics.split(':')[1]}\n"
                           for node in nodes)
 

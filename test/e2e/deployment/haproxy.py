@@ -1,5 +1,5 @@
 #!/usr/bin/python3
-"""The HAProxy configurations of docs/reference/load-balancers.md, unchanged but for addresses: etcdctl puts, gets
+"""The HAProxy configurations of the manual, unchanged but for addresses: etcdctl puts, gets
 and watches through HAProxy while nodes are drained and killed, and a node that is not ready gets nothing.
 
   test/e2e/deployment/haproxy.py             all cases, with a short connection age
@@ -29,8 +29,7 @@ from cluster.metrics import Scrape
 from harness import etcdctl
 from support import auth_cluster, commands, lost_backend, network
 from support.auth_client import Client, password_of
-from support.balancer import HaProxy, recipes, with_addresses
-from support.docs_pages import Page
+from support.balancer import PAGE, REFERENCE, HaProxy, recipes, with_addresses
 from support.etcdctl_load import BACK_S, WRITERS, Clients, requests
 from support.go_clients import go
 from support.operations import local
@@ -171,7 +170,7 @@ def age_cases(results, recipe):
     cases = {"a short age": (3, 30), "with a grace, streams resume": (2, 30, (), False, 1),
              "TLS, logins, a slow link and large values": (1, 9, ("--delay=20ms", "--size=250000", "--pause=0"), True)}
     if sys.argv[1:] == ["measure"]:
-        minutes = re.search(r"--max-connection-age=(\d+)m", Page("docs/reference/load-balancers.md").text)[1]
+        minutes = re.search(r"--max-connection-age=(\d+)m", PAGE.text)[1]
         cases = {"the documented age": (60 * int(minutes), 60)}
     for name, arguments in cases.items():
         if shutil.which("go"):
@@ -194,7 +193,7 @@ def concurrent_large_puts(recipe):
 
 def a_cut_off_region_stays_readable():
     """The balancer has a proxy and a learner, and their only voter hangs."""
-    text, = Page("docs/operating/add-learners.md").code("haproxy")
+    text, = REFERENCE.section("Without a quorum").code("haproxy")
     port = harness.free_port()
     with auth_cluster.running(auth_cluster.Coppice, voters=1, certificates=True) as cluster:
         text = text.replace("bind :2379", f"bind {harness.HOST}:{port}").replace(" port 2381", "") + "\n"
