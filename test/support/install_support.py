@@ -11,6 +11,9 @@ from support.harness import ROOT
 
 PAGE = Page("docs/operating/install.md").without("Run in containers")
 PROGRAMS = ["coppice-voter", "coppice-learner", "coppice-proxy", "coppicectl", "coppice-loadgen"]
+LOCAL_CLUSTER = ["coppice-local up", "export COPPICECTL_ENDPOINTS=$(coppice-local endpoints proxy)",
+                 "coppicectl put colour green", "coppicectl get colour --consistency=bounded --max-staleness=500ms",
+                 "coppice-local down"]
 # The project has targets with names that Coppice uses too, and asks for an older standard.
 CONSUMER_PROJECT = """
 cmake_minimum_required(VERSION 3.25)

@@ -13,7 +13,7 @@ from pathlib import Path
 
 from harness import BIN_DIR, ROOT, Results, Skip, coppice
 from support import image, minimal_root
-from support.install_support import PROGRAMS, build_consumer, example, publish, run
+from support.install_support import LOCAL_CLUSTER, PROGRAMS, build_consumer, example, publish, run
 from support.minimal_root import TIERED_CLUSTER, USER, MinimalRoot
 
 # The path is fixed so that ccache speeds up the next run.
@@ -59,7 +59,7 @@ def runs_in_a_minimal_root(prefix):
     root.apt_install("python3", *set(re.findall(r"^(\S+): ", owners, re.M)))
     path = "PATH=/opt/coppice/bin:$PATH"
     root.run(path, "CONFIG=/opt/coppice/share/coppice/config", TIERED_CLUSTER, user=USER)
-    assert "\ngreen\n" in root.run(path, *example("coppice-local up"), user=USER)
+    assert "\ngreen\n" in root.run(path, *LOCAL_CLUSTER, user=USER)
 
 
 def container_image(url):

@@ -16,7 +16,7 @@ from pathlib import Path
 
 from harness import BIN_DIR, HOST, ROOT, Results, eventually, free_port
 from support import minimal_root
-from support.install_support import PROGRAMS, assert_support_files, example, run
+from support.install_support import LOCAL_CLUSTER, PROGRAMS, assert_support_files, example, run
 from support.minimal_root import TIERED_CLUSTER, USER, MinimalRoot, NoBoot
 
 UNITS = ["coppice-voter", "coppice-learner", "coppice-proxy"]
@@ -106,14 +106,15 @@ def tarball_runs_a_local_cluster(root):
 
 
 def runs_a_local_cluster(root, *before):
-    output = root.run(*before, *example("coppice-local up"), user=USER)
+    output = root.run(*before, *LOCAL_CLUSTER, user=USER)
     assert "5 voters, 5 learners, 2 proxies" in output and "\ngreen\n" in output, output
 
 
 def runs_the_benchmark(root):
     refusal = root.run("cd", "! coppice-loadgen run read-scale-out --cap 0.04", user=USER)
     assert "Run it as root" in refusal and "Traceback" not in refusal, refusal
-    root.run("cd", *example("read-scale-out"), user=USER)
+    root.run("cd", "coppice-loadgen run read-scale-out --name first --only linearizable --learners 1 --voters 1 "
+             "--keys 1000 --settle 0 --no-latency", user=USER)
     folder = root.home / "results" / "first"
     samples = json.loads((folder / "run.json").read_text())["samples"]
     assert [sample["learners"] for sample in samples if sample["result"]["requests_per_s"] > 0] == [1, 0]
