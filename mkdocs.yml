@@ -46,7 +46,7 @@ nav:
       - start/in-front-of-etcd.md
       - operating/migrate.md
       - reference/grpc-proxy.md
-      - operating/kubernetes-store.md
+      - operating/kube-apiserver.md
   - Reference:
       - reference/glossary.md
       - reference/flags.md
