@@ -2,6 +2,7 @@
 
 import contextlib
 import os
+import re
 import shutil
 import signal
 import subprocess
@@ -89,6 +90,12 @@ class Shell:
 def for_voters(command):
     """Adapts a command that is written for v1 to each voter."""
     return [command.replace("v1", f"v{i}").replace("10.0.0.1", f"10.0.0.{i}") for i in (1, 2, 3)]
+
+
+def without_tls(commands):
+    """Adapts commands to a cluster without TLS, as deploy.md describes."""
+    return [re.sub(r" --(peer-)?(cert|key|trusted-ca)-file \S+", "", command).replace("https://", "http://")
+            for command in commands]
 
 
 def start_voters(shell, block):

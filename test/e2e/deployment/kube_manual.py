@@ -1,5 +1,5 @@
 #!/usr/bin/python3
-"""Follows docs/operating/kubernetes-store.md with the real kubeadm, as far as that works without containers.
+"""Follows docs/operating/kube-apiserver.md with the real kubeadm, as far as that works without containers.
 
 It runs in its own namespaces, which have the page's addresses and an /etc and a /run of their own. So kubeadm neither
 changes this machine nor finds its container runtime. The suite is skipped without Kubernetes or namespaces.
@@ -18,8 +18,9 @@ from support import control_plane, network
 from support.docs_pages import Page
 from support.shell import Shell, for_voters, start_voters
 
-PAGE = Page("docs/operating/kubernetes-store.md")
-SECURITY = Page("docs/operating/secure.md")
+PAGE = Page("docs/operating/kube-apiserver.md")
+DEPLOY = Page("docs/operating/deploy.md")
+PROXIES = Page("docs/operating/add-learners.md")
 API_ADDRESS = "10.0.3.1"
 ADDRESSES = ["10.0.0.1", "10.0.0.2", "10.0.0.3", "10.0.2.1", "10.0.2.2", API_ADDRESS]
 # kubeadm would look for a default route to choose the address.
@@ -49,12 +50,13 @@ def private_system_folders():
 
 
 def prepare_coppice(shell):
-    shell.run_all(block(SECURITY, "NEW_CERT="))
-    for command in block(SECURITY, "subjectAltName"):
+    shell.run_all(block(DEPLOY, "NEW_CERT="))
+    for command in block(DEPLOY, "subjectAltName"):
         shell.run_all(for_voters(command))
         shell.run_all(command.replace("v1", f"p{i}").replace("10.0.0.1", f"10.0.2.{i}") for i in (1, 2))
-    start_voters(shell, block(SECURITY, "coppice-voter"))
-    proxy, = block(PAGE, "coppice-proxy")
+    start_voters(shell, block(DEPLOY, "coppice-voter"))
+    flag, = (span for span in PAGE.spans() if span.startswith("--watch-progress"))
+    proxy = " ".join([*block(PROXIES, "coppice-proxy"), flag])
     shell.serve(proxy, proxy.replace("p1", "p2").replace("10.0.2.1", "10.0.2.2"))
     shell.run_all(block(PAGE, "install -D"))
 

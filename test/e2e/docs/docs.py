@@ -16,7 +16,7 @@ import docs_reference
 from harness import Results, etcd, eventually, skip_suite
 from support.docs_pages import ROOT, Page, assert_none, manual
 from support.network import namespaces
-from support.shell import Shell, for_voters, start_voters
+from support.shell import Shell, for_voters, start_voters, without_tls
 
 # Command prefixes, and why they are not run here.
 NOT_RUN = {
@@ -33,7 +33,6 @@ NOT_RUN = {
     "build/bin/coppice-sim --minutes": "takes an hour",
     "build/bin/coppice-sim --seed 42 --shrink": "needs a failing seed",
     "build-debug/": "covered by the unit step, with another preset",
-    **dict.fromkeys(("haproxy", "etcdctl --endpoints=10.0.3.1:"), "haproxy.py runs this configuration with etcdctl"),
     "prom": "monitoring.py runs prometheus and promtool",
     **{f"coppicectl {words}": "undo.py runs it"
        for words in ("snapshot save incident.db", "history", "diff", "undo", "snapshot extract")},
@@ -47,7 +46,7 @@ OTHER_SUITES = {
     "docs/reference/grpc-proxy.md": "grpc_proxy_flags.py",
     "docs/operating/kubernetes.md": "helm.py",
     "docs/operating/install.md": "packages.py, containers.py and from_source.py",
-    "docs/operating/kubernetes-store.md": "kube_manual.py",
+    "docs/operating/kube-apiserver.md": "kube_manual.py",
 }
 # Sections whose examples another suite runs.
 OTHER_SECTIONS = {
@@ -56,7 +55,8 @@ OTHER_SECTIONS = {
                                                          "kept_stores.py"),
     "docs/using/history-and-undo.md": {"Undo from the archive": "archive.py"},
 }
-ADDRESSES = ["10.0.0.1", "10.0.0.2", "10.0.0.3", "10.0.0.4", "10.0.0.7", "10.0.1.1", "10.0.1.2", "10.0.2.1", "10.0.2.2"]
+ADDRESSES = ["10.0.0.1", "10.0.0.2", "10.0.0.3", "10.0.0.4", "10.0.0.7", "10.0.1.1", "10.0.1.2", "10.0.2.1", "10.0.2.2",
+             "10.0.3.1"]
 
 
 class Examples:
@@ -129,24 +129,24 @@ def read_leases(block, shell):
 
 def share_a_cluster(block, shell):
     shell.serve("coppice-voter --name v1 --data-dir v1")
-    shell.serve(*block("namespaces", "coppice-proxy"))
-    assert "/team-a/colour\ngreen\n/team-b/colour\nblue" in shell.run_all(block("namespaces", "put colour"))
+    shell.serve(*block("share", "coppice-proxy"))
+    assert "/team-a/colour\ngreen\n/team-b/colour\nblue" in shell.run_all(block("share", "put colour"))
 
 
 def local_cluster(block, shell):
     assert "green" in shell.run_all(block("getting-started", "coppice-local up")), "the value is read back"
     *commands, _down = block("getting-started", "add-learner")
     shell.run_all(commands + block("README", "local.sh down"))
-    shell.run_all(block("security", "--tls"))
+    shell.run_all(block("deploy", "--tls"))
 
 
 def start_all_tiers(block, shell):
     """Starts three voters, a learner and a proxy, writes a key, and returns the voters' logs."""
-    voters = start_voters(shell, block("clustering", "coppice-voter"))
-    shell.run_all(block("clustering", "endpoint health"))
+    voters = start_voters(shell, without_tls(block("deploy", "coppice-voter")))
+    shell.run("export ETCDCTL_ENDPOINTS=10.0.0.1:2379,10.0.0.2:2379")
     shell.retry("etcdctl put hello world")
-    shell.serve(*block("learners", "coppice-learner"), *block("learners", "coppice-proxy"))
-    shell.retry(*block("learners", "readyz"))
+    shell.serve(*without_tls(block("add-learners", "coppice-learner") + block("add-learners", "coppice-proxy")))
+    shell.retry(*block("add-learners", "readyz"))
     for address in ("10.0.1.1", "10.0.2.1"):
         assert "world" in shell.retry(f"etcdctl_at {address} get hello"), f"{address} serves the key"
     return voters
@@ -195,27 +195,42 @@ def replace_and_recover(block, shell):
 def certify_nodes(shell, commands):
     for command in commands:
         shell.run_all(for_voters(command))
-        for name, address in (("l1", "10.0.1.1"), ("l2", "10.0.1.2"), ("p1", "10.0.2.1"), ("p2", "10.0.2.2")):
+        for name, address in (("l1", "10.0.1.1"), ("p1", "10.0.2.1")):
             shell.run(command.replace("v1", name).replace("10.0.0.1", address))
 
 
-def turn_on_tls(block, shell):
-    voters = start_voters(shell, block("clustering", "coppice-voter"))
-    shell.retry("etcdctl_at 10.0.0.1 put hello world")
-    shell.stop(*voters)
-    shell.run_all(block("security", "NEW_CERT="))
-    certify_nodes(shell, block("security", "subjectAltName"))
-    logs = start_voters(shell, block("security", "coppice-voter"))
-    variable, *servers = block("security", "coppice-learner")
-    shell.run(variable)
-    servers += [re.sub(r"\b([lp]|10\.0\.[12]\.)1\b", r"\g<1>2", server) for server in servers]
-    logs += shell.serve(*servers)
-    health, = block("security", "etcdctl")
-    shell.retry(health)
-    assert "world" in shell.retry(health.replace("endpoint health", "get hello")), "the data survives the conversion"
+def deploy_with_tls(block, shell):
+    shell.run_all(block("deploy", "NEW_CERT="))
+    for command in block("deploy", "subjectAltName"):
+        shell.run_all(for_voters(command))
+    logs = start_voters(shell, block("deploy", "coppice-voter"))
+    eventually(lambda: shell.run_all(block("deploy", "coppicectl cluster")).count(" ok ") == 3, 30)
     shell.run("! curl --cacert ca.crt https://10.0.0.1:2379/version")
-    eventually(lambda: shell.run_all(block("security", "coppicectl cluster")).count(" ok ") == 7, 30)
-    rotate_cas(block, shell, list(zip(logs, for_voters(block("security", "coppice-voter")[1]) + servers)))
+
+    certificates = block("add-learners", "NEW_CERT=")
+    shell.run_all(certificates)
+    shell.run_all(command.replace("l1", "p1").replace("10.0.1.1", "10.0.2.1") for command in certificates)
+    servers = block("add-learners", "coppice-learner") + block("add-learners", "coppice-proxy")
+    logs += shell.serve(*servers)
+    shell.retry(*block("add-learners", "readyz"))
+    through_haproxy(block, shell)
+
+    shell.run("export COPPICECTL_ENDPOINTS=https://10.0.2.1:2379")
+    voters = for_voters(block("deploy", "coppice-voter")[1] + " --initial-cluster-state=existing")
+    rotate_cas(block, shell, list(zip(logs, voters + servers)))
+
+
+def through_haproxy(block, shell):
+    start, = block("add-learners", "haproxy")
+    *exports, put, get = block("add-learners", "--show-served")
+    if not shell.run("PATH=$PATH:/usr/sbin; command -v haproxy || true"):  # The conda-forge toolchain has none.
+        return
+    configuration, = Page("docs/operating/add-learners.md").code("haproxy")
+    shell.run(f"echo {shlex.quote(configuration)} > haproxy.cfg")
+    shell.start(start.replace("-D", "-db"))  # A daemon would outlive the shell.
+    shell.run_all(exports)
+    shell.retry(put)
+    assert "served by l1" in shell.retry(get), "the learner serves through HAProxy"
 
 
 def rotate_cas(block, shell, nodes):
@@ -227,27 +242,27 @@ def rotate_cas(block, shell, nodes):
         shell.retry("coppicectl put rotation done")
 
     shell.run("cp app.crt old.crt && cp app.key old.key && cp p1-peer.crt old-peer.crt && cp p1-peer.key old-peer.key")
-    shell.run_all(block("security", "/CN=ca-2") + block("security", ">> ca.crt"))
+    shell.run_all(block("secure", "/CN=ca-2") + block("secure", ">> ca.crt"))
     restart(0)
-    certify_nodes(shell, block("security", "-CAkey peer-ca-2.key"))
+    certify_nodes(shell, block("secure", "-CAkey peer-ca-2.key"))
     restart(1)
-    shell.run_all(block("security", "ca-2.key -subj /CN=app"))
+    shell.run_all(block("secure", "ca-2.key -subj /CN=app"))
     old_client = "curl -f --cacert ca.crt --cert old.crt --key old.key https://10.0.2.1:2379/version"
     shell.run(old_client)
-    shell.run_all(block("security", "cp ca-2.crt"))
+    shell.run_all(block("secure", "cp ca-2.crt"))
     shell.run("! " + old_client)
     for index in range(len(nodes)):
         restart(index)
-    eventually(lambda: shell.run("coppicectl cluster").count(" ok ") == 7, 30)
+    eventually(lambda: shell.run("coppicectl cluster").count(" ok ") == len(nodes), 30)
     log, proxy = nodes[-1]
     shell.stop(log)
-    shell.await_text(shell.start(proxy.replace("p2-peer", "old-peer")), "unknown ca")
+    shell.await_text(shell.start(proxy.replace("p1-peer", "old-peer")), "unknown ca")
 
 
 def turn_on_peer_secret(block, shell):
-    logs = start_voters(shell, block("clustering", "coppice-voter"))
-    shell.run_all(block("security", "openssl rand"))
-    optional, = block("security", "--peer-secret-optional")
+    logs = start_voters(shell, without_tls(block("deploy", "coppice-voter")))
+    shell.run_all(block("secure", "openssl rand"))
+    optional, = block("secure", "--peer-secret-optional")
     shown = Page("docs/operating/secure.md").section("Turn on the peer secret").code("text")[0].splitlines()
     for step in (optional, optional.replace("--peer-secret-optional", "")):
         for number, command in enumerate(for_voters(step)):
@@ -261,8 +276,8 @@ def turn_on_peer_secret(block, shell):
 def add_users(block, shell):
     shell.serve("coppice-voter --name v1 --data-dir v1")
     shell.run("ROOT_PASSWORD=one WEB_PASSWORD=two")
-    shell.run_all(block("security", "auth enable"))
-    shell.run_all(block("security", "role add"))
+    shell.run_all(block("secure", "auth enable"))
+    shell.run_all(block("secure", "role add"))
     assert "green" in shell.run("etcdctl --user web:two get /app/colour")
     assert "permission denied" in shell.run("! etcdctl --user web:two get /other")
 
@@ -375,7 +390,7 @@ def main():
     examples = Examples()
     results = Results()
     results.each((one_voter, read_leases, share_a_cluster, local_cluster, maintain_and_restore, replace_and_recover,
-                  turn_on_tls, turn_on_peer_secret, add_users, migrate, attach, slow_cluster, full_quota, simulator),
+                  deploy_with_tls, turn_on_peer_secret, add_users, migrate, attach, slow_cluster, full_quota, simulator),
                  examples, through=in_a_shell)
     results.case("every example is run", examples.check_all_taken)
     results.case("the servers' flags match the reference", docs_reference.server_flags)
