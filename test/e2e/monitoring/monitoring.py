@@ -77,7 +77,7 @@ def files_are_complete():
     names = re.findall(r"- alert: (\w+)", (FOLDER / "alerts.yml").read_text(encoding="utf-8"))
     tested = re.findall(r"- alertname: (\w+)", (FOLDER / "alerts_test.yml").read_text(encoding="utf-8"))
     assert set(names) == set(tested), set(names) ^ set(tested)
-    documented = PAGE.table("Alerts")
+    documented = Page("docs/reference/alerts.md").table("Critical", "Warnings")
     assert set(names) == set(documented), set(names) ^ set(documented)
     cells = [(x, y) for grid in (panel["gridPos"] for panel in panels())
              for x in range(grid["x"], grid["x"] + grid["w"]) for y in range(grid["y"], grid["y"] + grid["h"])]
