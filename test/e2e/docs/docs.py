@@ -155,7 +155,7 @@ def start_all_tiers(block, shell):
 
 def maintain_and_restore(block, shell):
     voters = start_all_tiers(block, shell)
-    shell.run_all(block("monitoring", "readyz"))
+    shell.run_all(block("monitor", "readyz"))
     eventually(lambda: '"cluster_version":"0.18"' in shell.run_all(block("upgrade", "cluster")), 30)
     assert "version 0.17" in shell.run_all(block("upgrade", "enable")), "the downgrade lowers the cluster version"
     assert "version 0.18" in shell.run_all(block("upgrade", "cancel")), "canceling raises it again"
@@ -340,12 +340,12 @@ def slow_cluster(block, shell):
     shell.run("""list_jobs() { while sleep 0.02; do curl -so /dev/null --interface 10.0.0.7 \\
         127.0.0.1:2379/v3/kv/range -d '{"key": "L2pvYnMv", "range_end": "L2pvYnMw"}'; done; }""")
     shell.start("list_jobs")
-    search, top = block("tracing", "slow request")
+    search, top = block("troubleshoot", "slow request")
     eventually(lambda: re.search(r"Range of .{2}/jobs/.* from 10.0.0.7:.* 4 keys scanned", shell.retry(search)), 30)
     eventually(lambda: top_row(shell.run(top), "CLIENT")[-1] == "10.0.0.7", 30)
     assert top_row(shell.run(top), "PREFIX")[-1] == "/jobs/", "top names the prefix"
 
-    limit, top = block("tracing", "limits.conf")
+    limit, top = block("troubleshoot", "limits.conf")
     shell.run(limit)
 
     def is_limited():
@@ -360,11 +360,11 @@ def full_quota(block, shell):
     shell.run("coppicectl put /config/a kept && coppicectl put /jobs/open/1 kept")
     shell.run("for i in $(seq 12); do head -c 700000 /dev/urandom | base64 | coppicectl put /jobs/done/$i; done; true")
     shell.retry("coppicectl put /config/b new 2>&1 | grep 'space exceeded'")
-    everything, inside, history = (shell.run(command) for command in block("troubleshooting", "coppicectl du"))
+    everything, inside, history = (shell.run(command) for command in block("troubleshoot", "coppicectl du"))
     assert everything.splitlines()[1].endswith(" /jobs/"), everything
     assert inside.splitlines()[1].endswith(" /jobs/done/"), inside
     assert "EST HISTORY" in history, history
-    shell.run_all(block("troubleshooting", "alarm disarm"))
+    shell.run_all(block("troubleshoot", "alarm disarm"))
     used = "curl -s localhost:2379/metrics | grep ^coppice_quota_used_bytes"
     eventually(lambda: float(shell.run(used).split()[-1]) < 4_000_000, 30)
     assert "OK" in shell.run("coppicectl put /config/b new"), "puts work again"
