@@ -16,8 +16,9 @@ PROXIES_PLOT = "scale-out-proxies.png"
 NO_HOSTS = "**Scale-out has not been measured on real hosts.**"
 EMULATION = (
     f"{NO_HOSTS} These rates are emulated. One machine stands in for dozens: each server's clock and cores are slowed "
-    "by the same factor, and rates are counted in that slower time. That [leaves out](internals/scale-out-benchmark.md#limits-of-"
-    "the-method) network delay and contention between cores. A request also costs more than on a real core, which "
+    "by the same factor, and rates are counted in that slower time. That "
+    "[leaves out](internals/scale-out-benchmark.md#limits-of-the-method) network delay and contention between cores. "
+    "A request also costs more than on a real core, which "
     "lowers the rates and can overstate the gains. etcd's clock cannot be slowed, so it is not compared here.")
 BALANCED = "On the HAProxy line, a TCP balancer replaces the proxies, and only learners serve reads."
 ESTIMATE = (
@@ -125,8 +126,10 @@ def fields(report: Json | None) -> dict[str, str]:
     return {
         "scale_out_machines": "Emulated machines, without etcd" if emulated(report) else "Real cores",
         "scale_out": text.paragraphs(
-            EMULATION * emulated(report), "[Measure scale-out](internals/scale-out-benchmark.md) on your own machines before you "
-            "rely on a gain.", "### Read scale-out", f"{load} {machines}\n{headline}", PLOT.format(""),
+            EMULATION * emulated(report),
+            "[Measure scale-out](internals/scale-out-benchmark.md) on your own machines "
+            "before you rely on a gain.",
+            "### Read scale-out", f"{load} {machines}\n{headline}", PLOT.format(""),
             estimate and f"{estimate} {ESTIMATE}",
             f"{connections(report)} That is the cheapest kind of load: with one read on each of [many connections]"
             "(#many-connections), a read takes several times the CPU on real cores.",
