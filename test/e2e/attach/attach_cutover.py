@@ -205,6 +205,8 @@ def direct_use_of_etcd_stops_a_cutover(program):
             assert renewals.next()  # It is silent during the survey.
             is_refused("0 watchers, 1 request")
         with contextlib.closing(direct.watch(key=b"k")):
+            if not program:  # Coppice updates this gauge periodically.
+                eventually(lambda: etcd.metric("v1", "etcd_debugging_mvcc_watcher_total") == 2)
             is_refused("1 watcher")
             assert "the mode is own" in attached.cut_over(cluster, "--force")
 
