@@ -252,7 +252,8 @@ def retention_deletes_only_its_own_old_objects():
 
 
 if __name__ == "__main__":
-    archiving.main([a_killed_learner_goes_on, a_kill_after_a_flush_leaves_no_gap, clean_restarts_under_load_leave_no_gap,
+    archiving.main([a_killed_learner_goes_on, a_kill_after_a_flush_leaves_no_gap,
+                    clean_restarts_under_load_leave_no_gap,
                     an_outage_that_fills_the_spool_leaves_a_gap, a_stalled_target_does_not_block_a_stop,
                     a_hung_directory_is_no_hang_and_does_not_block_a_stop, a_damaged_object_is_named,
                     the_last_time_gives_the_revision_shown_beside_it, an_export_uses_the_other_learners_copy,
