@@ -48,7 +48,7 @@ StatusOr<std::string> HmacOf(std::string_view key, std::string_view text) {
 // A proxy may drop a default port from the header, which would break the signature.
 std::string_view HostHeaderOf(std::string_view url) {
   const std::string_view default_port = url.starts_with("https:") ? ":443" : ":80";
-  url.remove_prefix(url.find("//") + 2);
+  url = url.substr(url.find("//") + 2);
   std::string_view host = url.substr(0, url.find('/'));
   if (host.ends_with(default_port)) host.remove_suffix(default_port.size());
   return host;
