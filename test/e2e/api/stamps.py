@@ -65,7 +65,8 @@ def reads_and_undoes_by_time(cluster: auth_cluster.Coppice) -> None:
 def runs_the_manual(cluster: auth_cluster.Coppice) -> None:
     tool = tool_at(cluster)
     tool.ok("put /app/colour blue")
-    for line in "\n".join(Page("docs/reference/stamps.md").code("sh")).splitlines():
+    usage = Page("docs/using/history-and-undo.md").section("Find who changed a key, and when")
+    for line in "\n".join(usage.code("sh") + Page("docs/reference/stamps.md").code("sh")).splitlines():
         if line:
             tool.ok(line.removeprefix("coppicectl ").replace("--follow", "--follow --rev=2 --limit=1"))
 

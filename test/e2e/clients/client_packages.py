@@ -19,7 +19,7 @@ import harness
 from support import attach_rig, attached, lagging
 from support.docs_pages import ROOT, Page
 
-MANUAL = Page("docs/using/clients.md")
+MANUAL = (Page("docs/using/clients.md"), Page("docs/reference/client-packages.md"))
 PYTHON_TESTS = ROOT / "test/clients/python_package.py"
 FAST_READ_TESTS = ROOT / "test/clients/python_fast_reads.py"
 ATTACHED_TESTS = ROOT / "test/clients/python_attached.py"
@@ -51,7 +51,7 @@ class Rig:
 
 
 def snippet(language, text):
-    return next(code for code in MANUAL.code(language) if text in code)
+    return next(code for page in MANUAL for code in page.code(language) if text in code)
 
 
 def replaced(text, old, new):

@@ -54,7 +54,8 @@ OTHER_SECTIONS = {
     "docs/operating/back-up.md": {"Archive continuously": "archive.py"},
     "docs/operating/recover.md": dict.fromkeys(("Recover the data from a learner", "Kept stores"),
                                                          "kept_stores.py"),
-    "docs/using/history-and-undo.md": {"Undo from the archive": "archive.py"},
+    "docs/using/history-and-undo.md": {"Undo from the archive": "archive.py",
+                                       "Find who changed a key, and when": "stamps.py"},
 }
 ADDRESSES = ["10.0.0.1", "10.0.0.2", "10.0.0.3", "10.0.0.4", "10.0.0.7", "10.0.1.1", "10.0.1.2", "10.0.2.1", "10.0.2.2"]
 
@@ -87,8 +88,8 @@ def check_watch(shell, watch, key):
 
 
 def one_voter(block, shell):
-    shell.serve(*block("getting-started", "coppice-voter"))
-    *commands, watch = block("getting-started", "etcdctl put")
+    shell.serve(*block("try-it", "coppice-voter"))
+    *commands, watch = block("try-it", "etcdctl put")
     assert "world" in shell.run_all(commands), "the value is read back"
     check_watch(shell, watch, "hello")
     check_watch(shell, *block("watches", "watch"), "config/a")
@@ -102,9 +103,6 @@ def one_voter(block, shell):
         assert served in shell.run(f"coppicectl --endpoints=localhost:2483 get {key} --show-served"), key
     response = shell.run_all(block("clients", "curl"))
     assert '"kvs"' in response and "bounded" in response, response
-    python, = (code for code in Page("docs/using/clients.md").code("python") if "import etcd3" in code)
-    command = ["env", f"PYTHONPATH={ROOT}/client/python", "/usr/bin/python3", "-c", python]
-    assert "blue" in shell.run(shlex.join(command)), "the Python example prints the value"
 
     assert "services/web" in shell.run_all(block("leases-and-locks", "lease grant")), "the lease has its key"
     assert "locked" in shell.run_all(block("leases-and-locks", "lock")), "the command runs under the lock"
@@ -134,8 +132,8 @@ def share_a_cluster(block, shell):
 
 
 def local_cluster(block, shell):
-    assert "green" in shell.run_all(block("getting-started", "coppice-local up")), "the value is read back"
-    *commands, _down = block("getting-started", "add-learner")
+    assert "green" in shell.run_all(block("try-it", "coppice-local up")), "the value is read back"
+    *commands, _down = block("try-it", "add-learner")
     shell.run_all(commands + block("README", "local.sh down"))
     shell.run_all(block("security", "--tls"))
 

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Runs the programs of the manual's page about fast reads.
+"""Runs the programs that the manual shows or names for fast reads.
 
   fast_reads.py            those in Go and C++, and the one for Debian's etcd3
   fast_reads.py install    the one for aetcd, which it installs from PyPI
@@ -17,6 +17,7 @@ import harness
 from support.docs_pages import ROOT, Page
 
 PAGE = Page("docs/using/fast-reads.md")
+PACKAGES = Page("docs/reference/client-packages.md")
 ANSWER = re.compile(r"green (cache|bounded) [\d.]+(ms|µs|us|s)\n")
 # With these settings, Go shares its build cache with the other suites.
 ENVIRONMENT = {**os.environ, "CGO_ENABLED": "0", "GOFLAGS": "-buildvcs=false", "GOTOOLCHAIN": "local",
@@ -57,20 +58,18 @@ def the_go_program_reads_from_its_cache(address, folder):
 
 
 def the_etcd3_program_reads_from_its_cache(address, folder):
-    (folder / "main.py").write_text(snippet(PAGE, "python", "import etcd3"))
+    (folder / "main.py").write_text(snippet(PACKAGES, "python", "import etcd3"))
     check_program(folder, "/usr/bin/python3", "main.py", address, PYTHONPATH=str(ROOT / "client/python"))
 
 
 def the_aetcd_program_reads_from_its_cache(address, folder):
     install = snippet(Page("docs/using/clients.md"), "sh", "$COPPICE/client/python")
     run(folder, "bash", "-ec", f"/usr/bin/python3 -m venv venv; . venv/bin/activate; {install}")
-    (folder / "main.py").write_text(snippet(PAGE, "python", "import aetcd"))
+    (folder / "main.py").write_text(snippet(PACKAGES, "python", "import aetcd"))
     check_program(folder, "venv/bin/python3", "main.py", address)
 
 
 def the_cpp_program_reads_from_its_cache(address, folder):
-    source = (ROOT / "client/examples/cache.cc").read_text()
-    assert snippet(PAGE, "cpp", "int main") == source[source.index("#include"):], "the page differs from cache.cc"
     check_program(folder, os.path.join(harness.BIN_DIR, "example-cache"), address)
 
 
