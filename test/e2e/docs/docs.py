@@ -14,7 +14,7 @@ import sys
 
 import docs_reference
 from harness import Results, etcd, eventually, skip_suite
-from support.docs_pages import ROOT, Page, assert_none, manual
+from support.docs_pages import Page, assert_none, manual
 from support.network import namespaces
 from support.shell import Shell, for_voters, start_voters
 
