@@ -9,53 +9,62 @@ markdown_extensions:
       permalink: true
 nav:
   - Home: index.md
-  - Using:
-      - start/try-it.md
-      - using/consistency.md
-      - using/read-leases.md
-      - using/watches.md
-      - reference/stamps.md
-      - using/leases-and-locks.md
-      - using/clients.md
-      - reference/cpp-client.md
-      - using/fast-reads.md
-      - start/differences-from-etcd.md
+  - Start:
       - start/what-it-is.md
-  - Operating:
+      - start/try-it.md
+      - start/in-front-of-etcd.md
+      - start/differences-from-etcd.md
+  - Use:
+      - using/consistency.md
+      - using/clients.md
+      - using/fast-reads.md
+      - using/watches.md
+      - using/leases-and-locks.md
+      - using/read-leases.md
+      - using/history-and-undo.md
+  - Operate:
       - operating/install.md
       - operating/deploy.md
       - operating/kubernetes.md
       - operating/add-learners.md
-      - reference/load-balancers.md
       - operating/secure.md
       - operating/size.md
-      - internals/scale-out-benchmark.md
       - operating/monitor.md
-      - reference/status-page.md
       - operating/maintain.md
-      - operating/members.md
-      - operating/upgrade.md
       - operating/back-up.md
-      - reference/archive-behaviour.md
-      - operating/share.md
-      - reference/rate-limits.md
-      - operating/troubleshoot.md
-      - reference/tracing.md
-      - using/history-and-undo.md
+      - operating/archive.md
       - operating/recover.md
-      - start/in-front-of-etcd.md
+      - operating/upgrade.md
+      - operating/share.md
       - operating/migrate.md
-      - reference/grpc-proxy.md
       - operating/kube-apiserver.md
+      - operating/troubleshoot.md
+      - operating/hazards.md
   - Reference:
       - reference/glossary.md
       - reference/flags.md
-      - reference/http.md
-      - reference/metrics.md
       - reference/limits.md
       - reference/errors.md
-      - reference/chart.md
       - reference/coppicectl.md
+      - reference/metadata.md
+      - reference/http.md
+      - reference/client-packages.md
+      - reference/cpp-client.md
+      - reference/stamps.md
+      - reference/metrics.md
+      - reference/alerts.md
+      - reference/health.md
+      - reference/status-page.md
+      - reference/tracing.md
+      - reference/resources.md
+      - reference/access-control.md
+      - reference/namespaces.md
+      - reference/rate-limits.md
+      - reference/load-balancers.md
+      - reference/chart.md
+      - reference/archive-behaviour.md
+      - reference/attached-clusters.md
+      - reference/grpc-proxy.md
       - reference/load-generator.md
   - benchmarks.md
   - Internals:
@@ -69,4 +78,5 @@ nav:
       - internals/fuzzing.md
       - internals/integration-tests.md
       - internals/benchmark-scripts.md
+      - internals/scale-out-benchmark.md
       - internals/adr/README.md
