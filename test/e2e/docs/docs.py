@@ -153,7 +153,7 @@ def start_all_tiers(block, shell):
 
 def maintain_and_restore(block, shell):
     voters = start_all_tiers(block, shell)
-    shell.run_all(block("monitor", "readyz"))
+    shell.run_all(block("monitor", "readyz") + block("upgrade", "readyz"))
     eventually(lambda: '"cluster_version":"0.18"' in shell.run_all(block("upgrade", "cluster")), 30)
     assert "version 0.17" in shell.run_all(block("upgrade", "enable")), "the downgrade lowers the cluster version"
     assert "version 0.18" in shell.run_all(block("upgrade", "cancel")), "canceling raises it again"
@@ -304,12 +304,15 @@ def migrate(block, shell):
 
 def attach(block, shell):
     """Another Coppice stands in for etcd, because Debian's is too old to attach to."""
-    old, = shell.serve("coppice-voter --name old --data-dir old")
-    shell.run("ETCD=http://localhost:2379; etcdctl put first one")
+    old, = shell.serve("coppice-voter --name old --data-dir old "
+                       "--listen-client-urls http://localhost:2379,http://10.0.0.7:2379")
+    shell.run("etcdctl put first one")
     trial, = shell.serve(*block("README", "--attach-etcd"))
     assert "one" in shell.retry("coppicectl --endpoints=localhost:2479 get first"), "the README's voter has the key"
     shell.stop(trial)
-    shell.serve(*block("in-front-of-etcd", "--name v1"))
+    variable, voter = block("in-front-of-etcd", "--name v1")
+    shell.run(variable)
+    shell.serve(voter)
     tried = shell.run_all(block("in-front-of-etcd", "--keys-only"))
     assert "Mode: following" in tried and "first" in tried, tried
     assert "two" in shell.run("coppicectl put second two && etcdctl get second"), "the write reaches etcd"
@@ -318,7 +321,7 @@ def attach(block, shell):
     shell.serve(voter)
     shell.retry(add.replace("v2", "v3").replace("0.0.2", "0.0.3"))
     shell.serve(voter.replace("v2", "v3").replace("0.0.2", "0.0.3") + ",v2=http://10.0.0.2:2380")
-    assert "Direct use of http://localhost:2379" in shell.run_all(block("migrate", "--direct-use"))
+    assert "Direct use of http://10.0.0.7:2379" in shell.run_all(block("migrate", "--direct-use"))
     assert "the mode is own" in shell.retry(*block("migrate", "attach cutover"))
     assert "corrupt cluster" in shell.run("! etcdctl put third three"), "etcd is fenced"
     shell.stop(old)

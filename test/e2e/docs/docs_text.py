@@ -110,7 +110,7 @@ def earlier_releases(page):
         text = "\n\n".join(part for part in text.split("\n\n") if not NAMES_MEASURED_BUILD.match(part))
     for match in RELEASE.finditer(text):
         if 0 < int(match[1] or match[2]) < own_release():
-            yield f"\"{' '.join(match[0].split())}\" belongs in upgrades.md or the changelog"
+            yield f"\"{' '.join(match[0].split())}\" belongs in upgrade.md or the changelog"
 
 
 def bad_structure(page):
