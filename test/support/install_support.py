@@ -54,9 +54,9 @@ def run(*command, timeout_s=300, **options):
     return done.stdout
 
 
-def example(text):
-    """Returns the commands of the install page's first shell block that contains `text`."""
-    return next(block for block in PAGE.shell_blocks() if text in "\n".join(block))
+def example(text, page=PAGE):
+    """Returns the commands of the page's first shell block that contains `text`."""
+    return next(block for block in page.shell_blocks() if text in "\n".join(block))
 
 
 def publish(repository):

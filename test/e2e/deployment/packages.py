@@ -16,6 +16,7 @@ from pathlib import Path
 
 from harness import BIN_DIR, HOST, ROOT, Results, eventually, free_port
 from support import minimal_root
+from support.docs_pages import Page
 from support.install_support import LOCAL_CLUSTER, PROGRAMS, assert_support_files, example, run
 from support.minimal_root import TIERED_CLUSTER, USER, MinimalRoot, NoBoot
 
@@ -157,7 +158,8 @@ def services_run(root):
 
 
 def timer_backs_up(root):
-    root.run(*example("coppice-backup.timer"), "systemctl is-active coppice-backup.timer")
+    root.run(*example("coppice-backup.timer", Page("docs/operating/back-up.md")),
+             "systemctl is-active coppice-backup.timer")
     metrics = root.run("cd /var/lib/coppice/backup", "test ! -r latest.db", "cat coppice-backup.prom", user=USER)
     assert int(metrics.split()[-1]) > 0, metrics
 
