@@ -74,7 +74,7 @@ def go_for(module: Path) -> str | None:
 
 def vet_commands(root: Path, sources: list[str], scratch: Path) -> dict[str, list[str]]:
     """Returns a run of go vet for each package of these sources."""
-    runs = {}
+    runs: dict[str, list[str]] = {}
     for package in sorted({Path(name).parent for name in sources}):
         module = next((root / up for up in (package, *package.parents) if (root / up / "go.mod").exists()), None)
         go = go_for(module) if module else "go"
