@@ -13,7 +13,7 @@
 #include "common/mvcc/stamps/stamp_row.h"
 #include "common/mvcc/store.h"
 #include "common/replica/read_lease/prefixes.h"
-#include "common/replica/registry/registry_keeper.h"
+#include "common/replica/registry/registry_renewer.h"
 #include "common/replica/replica_wire.h"
 #include "common/replica/testing/leased_prefixes.h"
 #include "common/replica/testing/lineages.h"
@@ -22,6 +22,7 @@
 #include "fuzz/input.h"
 #include "fuzz/stable.h"
 #include "fuzz/target.h"
+#include "voter/leader/registry_keeper.h"
 
 namespace coppice::fuzz {
 namespace {
@@ -167,7 +168,8 @@ void CheckDecoders(std::string_view bytes) {
                                        replica::EncodeClusterVersion);
   CheckStable<replica::VersionDelta>(bytes, replica::DecodeVersionDelta,
                                      replica::EncodeVersionDelta);
-  CheckStable<ui::Sample>(bytes, ui::DecodeSample, ui::EncodeSample);
+  CheckStable<ui::Sample>(bytes, ui::DecodeSample,
+                          [](const ui::Sample& sample) { return sample.SerializeAsString(); });
   CheckStable<replica::Lineage>(bytes, replica::DecodeLineage, [](const replica::Lineage& lineage) {
     return EncodeLineage(lineage);
   });
@@ -200,12 +202,14 @@ class World {
         second_.Restart();
         return;
       case 4:
-        input.Flag() ? keeper_.BecomeLeader(now_) : keeper_.StepDown();
+        if (!input.Flag()) return keeper_.reset();
+        if (!keeper_) keeper_.emplace(now_, first_.registry());
         return;
       case 5:
-        keeper_.Confirmed(now_);
-        keeper_.Expire(now_, proposals_);
-        COPPICE_CHECK(keeper_.NextDeadline() > 0 || !keeper_.leading());
+        if (!keeper_) return;
+        keeper_->Confirmed(now_);
+        keeper_->Expire(now_, proposals_);
+        COPPICE_CHECK(keeper_->NextDeadline() > 0);
         return Propose();
       case 6: {
         Registration own = ReadNode(input);
@@ -242,8 +246,9 @@ class World {
     RenewBundle received;
     COPPICE_CHECK(DecodeRenewBundle(EncodeRenewBundle(relayed), received));
     for (const Renewal& renewal : received.renewals) COPPICE_CHECK(renewal.age >= 0);
-    keeper_.Received(now_, bundle, proposals_);
-    keeper_.Received(now_, received, proposals_);
+    if (!keeper_) return;
+    keeper_->Received(now_, bundle, proposals_);
+    keeper_->Received(now_, received, proposals_);
     Propose();
   }
 
@@ -266,7 +271,7 @@ class World {
   Time now_ = 1000 * kSecond;
   Index index_;
   Replica first_, second_;
-  replica::RegistryKeeper keeper_{first_.registry()};
+  std::optional<voter::RegistryKeeper> keeper_;
   replica::RegistryRenewer renewer_{first_.registry()};
   std::vector<std::string> proposals_;
 };
@@ -313,9 +318,10 @@ std::vector<std::string> Seeds() {
   state.id = NodeId(5);
   state.staleness = 77;
   ui::Sample figures;
-  figures.own.state = state;
-  figures.own.loops.push_back({3, 4});
-  figures.proxies.push_back(figures.own);
+  figures.mutable_own()->mutable_state()->set_id(5);
+  figures.mutable_own()->add_loop_times(3);
+  *figures.add_proxies() = figures.own();
+  figures.add_namespaces()->add_names("/a");
   const std::string odd(1, '\1');
   const std::string even(1, '\0');
   const std::string lead = std::string("\0\0\0\0", 4) + "\4\1";
@@ -331,7 +337,7 @@ std::vector<std::string> Seeds() {
       odd + replica::EncodeRegistryFollow({7, false, true, "p1"}),
       odd + replica::EncodeVersionDelta({{NodeId(1), replica::NodeVersion{kOwnVersion, true}}}),
       odd + replica::EncodeClusterVersion({.term = Term(1), .nodes = {{NodeId(1), kOwnVersion}}}),
-      odd + ui::EncodeSample(figures),
+      odd + figures.SerializeAsString(),
       odd + EncodeStampEntry({{1000, 7, true}, {"source", "", "c"}}),
       odd + EncodeStampRow({{33, 1000, false, "source", "u"}, {35, 1001, true, "source", "u"}}),
       odd + replica::EncodeLeasedPrefixes(*replica::ListOf({"a/", "b\xff", "\xff"})),

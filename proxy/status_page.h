@@ -22,7 +22,7 @@ class Proxy;
 class StatusPage {
  public:
   // `proxy` has its loops, and outlives this.
-  StatusPage(Proxy& proxy, NodeId self);
+  StatusPage(Proxy& proxy, NodeId self, const process::CommonFlags& flags);
 
   // Before the loops run: begins to measure the load, and exports it.
   void Start(metrics::Registry& registry);
@@ -34,9 +34,9 @@ class StatusPage {
 
  private:
   // These run on the loop that they read.
-  void ReadLoop(int index, ui::Figures& own) const;
+  void ReadLoop(int index, ui::Sampler::Draft& draft) const;
   void CountLoop(int index, const ui::LoopFigures& times, ui::LoadCounters& counters);
-  void SendFigures(std::uint64_t connection);
+  void SendFigures(std::uint64_t connection, std::string_view request);
   ui::Roster MakeRoster(replica::Registration own) const;
 
   Proxy& proxy_;

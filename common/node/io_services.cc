@@ -55,7 +55,8 @@ WatchService::Options WatchOptions(int index, const IoSettings& settings, links:
           settings.events,
           api::CountCompactedWatches(metrics),
           settings.watch_memory,
-          [lineage = settings.lineage] { return replica::HistoryName(lineage->Get()); }};
+          [lineage = settings.lineage] { return replica::HistoryName(lineage->Get()); },
+          settings.event_feed};
 }
 
 // Of the time, what reads must leave. Writes come first at a voter, and all rounds of the cluster
@@ -74,7 +75,6 @@ IoServices::IoServices(io::Loop& loop, int index, const IoSettings& settings, mv
       index_(index),
       loops_(settings.loops),
       crowd_(settings.tuning.crowd_connections),
-      core_(core),
       store_(store),
       waits_(*settings.waits),
       metrics_(metrics),
@@ -109,7 +109,7 @@ IoServices::IoServices(io::Loop& loop, int index, const IoSettings& settings, mv
       grant_(settings.tuning.read_grant),
       quota_time_(loop, *settings.host, settings.cpu_quota, index == 0),
       all_per_second_(settings.requests_per_second) {
-  node_.state().reads().SetMeter(meter_);
+  node_.state().reads().workers().SetMeter(meter_);
   node_.passwords().AddMetrics(metrics);
   meter_.SetDelaySource(*this);
   requests_.SetRegistry(&registry_);
@@ -188,14 +188,14 @@ void IoServices::OnRenewals(const io::Hello& from, std::string_view payload) {
   replica::RenewBundle bundle;
   if (!replica::DecodeRenewBundle(payload, bundle)) return;
   bundle.SetSenderVersion(NodeId(from.node_id), from.version, from.unverified);
-  if (!Crowded() || !bundle.joins.empty()) return core_.Renewals(index_, std::move(bundle));
+  if (!Crowded() || !bundle.joins.empty()) return node_.state().core().Send(std::move(bundle));
   std::vector<replica::Renewal>& held = renewals_.renewals;
   held.insert(held.end(), bundle.renewals.begin(), bundle.renewals.end());
   if (held.size() >= kRenewalsHeldMax) FlushRenewals();
 }
 
 void IoServices::FlushRenewals() {
-  if (!renewals_.empty()) core_.Renewals(index_, std::exchange(renewals_, {}));
+  if (!renewals_.empty()) node_.state().core().Send(std::exchange(renewals_, {}));
 }
 
 void IoServices::UpdateFigures() {
@@ -271,8 +271,8 @@ void IoServices::UpdateGrant() {
   // behind them at the proxies.
   const std::size_t most = requests_.TakeMostOutstanding();
   const Micros idle = TakeIdle(length);
-  const Micros worker = reads.TakeWorkerTime();
-  grant_.Observe({length, idle, most - std::min(most, reads.beside()),
+  const Micros worker = reads.workers().TakeBusyTime();
+  grant_.Observe({length, idle, most - std::min(most, reads.workers().jobs()),
                   answered - std::exchange(answered_before_, answered), reads.TakeShortestRound(),
                   worker, quota_time_.Take()},
                  ReserveOf(*facts_));
@@ -283,7 +283,7 @@ void IoServices::UpdateGrant() {
 std::uint32_t IoServices::ReadsMax() {
   constexpr std::size_t kBesideMax = 1000;
   return grant_.reads() +
-         static_cast<std::uint32_t>(std::min(node_.state().reads().beside(), kBesideMax));
+         static_cast<std::uint32_t>(std::min(node_.state().reads().workers().jobs(), kBesideMax));
 }
 
 std::string IoServices::StateBytes() {
