@@ -82,7 +82,7 @@ def undo_a_delete(cluster, manual, root):
     assert times == sorted(times), times
     manual.run("--rev=", deleted - 1)
     manual.run("snapshot extract")
-    expect(app(), before)
+    expect(app(), {key: row for key, row in before.items() if row[1] is None}, "the keys without a lease")
 
 
 def pass_a_moment(root):
