@@ -9,7 +9,6 @@
 #include "common/archive/targets/directory.h"
 #include "common/archive/targets/http.h"
 #include "common/archive/targets/s3.h"
-#include "common/archive/targets/signature.h"
 
 namespace coppice::archive {
 namespace {
@@ -32,11 +31,7 @@ Status ScanRealDirectory(const std::string& path, const DirectoryOptions::Each& 
 }  // namespace
 
 Status LoadTargetLibraries(const Location& location) {
-  if (!location.directory.empty()) return OkStatus();
-  const std::string url = location.bucket_url + "/";
-  const S3Credentials trial{"trial", std::string(40, 'x')};
-  COPPICE_RETURN_IF_ERROR(SignRequest({"GET", url}, trial, location.region, {}).status());
-  return HttpClient::LoadLibrary();
+  return location.directory.empty() ? HttpClient::LoadLibrary() : OkStatus();
 }
 
 std::shared_ptr<Target> OpenTarget(const Location& location, io::Disk& disk, int attempts) {

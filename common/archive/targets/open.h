@@ -8,8 +8,8 @@
 
 namespace coppice::archive {
 
-// Loads the libraries that the target at `location` needs, and checks that OpenSSL can sign its
-// requests. Call it before OpenTarget. Thread: main's.
+// Loads the libraries that the target at `location` needs. Call it before OpenTarget. Thread:
+// main's.
 Status LoadTargetLibraries(const Location& location);
 
 // Returns the target at `location`, without contacting it. An S3 request that fails for a passing

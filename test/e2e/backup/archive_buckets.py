@@ -94,7 +94,7 @@ def a_given_bundle_replaces_the_systems_cas():
             assert done.returncode == status and ("certificate" in done.stderr) == bool(status), done
 
 
-def check_only_s3_is_refused(folder, broken, remedy):
+def check_only_s3_is_refused(folder, broken, remedy, learner_status=1):
     with in_mock("archive") as (mock, archive):
         unpack_fixture(mock)
         Archive(archive.url, *archive.flags, variables=broken).fails("status", remedy)
@@ -104,7 +104,7 @@ def check_only_s3_is_refused(folder, broken, remedy):
         learner = subprocess.run(["env", broken, Path(harness.BIN_DIR, "coppice-learner"), "--name=l1",
                                   f"--data-dir={folder}/data", *urls, *archive.learner_flags()],
                                  capture_output=True, text=True, timeout=harness.WAIT_S, check=False)
-        assert learner.returncode == 1 and remedy in learner.stderr, learner
+        assert learner.returncode == learner_status and remedy in learner.stderr, learner
 
 
 def only_an_archive_in_s3_needs_libcurl():
@@ -117,7 +117,7 @@ def an_openssl_without_a_provider_is_named():
     with tempfile.TemporaryDirectory() as folder:
         Path(folder, "openssl.cnf").write_text("openssl_conf=a\n[a]\nalg_section=b\n[b]\ndefault_properties=fips=yes\n",
                                                encoding="utf-8")
-        check_only_s3_is_refused(folder, f"OPENSSL_CONF={folder}/openssl.cnf", "OPENSSL_CONF")
+        check_only_s3_is_refused(folder, f"OPENSSL_CONF={folder}/openssl.cnf", "OPENSSL_CONF", learner_status=2)
 
 
 def odd_keys_prefixes_and_page_tokens_are_signed():
