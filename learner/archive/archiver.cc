@@ -199,6 +199,7 @@ void Archiver::BeginChain() {
                     RevisionOf(tier_.core().store()));
   schedule_.NeedsBase();
   auditor_.ChainBegan(recorder_->chain());
+  next_seal_ = 0;  // only a spooled segment lets the next process continue the chain
 }
 
 void Archiver::EndForeignChain() {
