@@ -2,6 +2,7 @@
 #include <gtest/gtest.h>
 #include <nghttp2/nghttp2.h>
 
+#include <set>
 #include <string>
 #include <vector>
 
@@ -67,15 +68,16 @@ TEST(Burst, TheInitialWindowShrinksWhileManyRequestsAreQueued) {
     client.SendFrame(NGHTTP2_DATA, 0, id, prefix + half);
   }
   std::vector<std::uint32_t> windows;
-  for (int completed = 0; completed < kRequests || windows.size() < 2;) {
+  std::set<std::int32_t> completed;  // From 1.71 on, nghttp2 may update a stream's window twice.
+  while (std::ssize(completed) < kRequests || windows.size() < 2) {
     const auto frame = client.ReadFrame();
     ASSERT_TRUE(frame.has_value());
     if (frame->type == NGHTTP2_SETTINGS && frame->payload.size() == 6) {
       windows.push_back(GetBe32(frame->payload.data() + 2));
       client.SendFrame(NGHTTP2_SETTINGS, NGHTTP2_FLAG_ACK, 0, "");
-    } else if (frame->type == NGHTTP2_WINDOW_UPDATE && frame->stream_id != 0) {
+    } else if (frame->type == NGHTTP2_WINDOW_UPDATE && frame->stream_id != 0 &&
+               completed.insert(frame->stream_id).second) {
       client.SendFrame(NGHTTP2_DATA, NGHTTP2_FLAG_END_STREAM, frame->stream_id, half);
-      ++completed;
     }
   }
   EXPECT_EQ(windows, (std::vector<std::uint32_t>{1024, kStreamWindow}));
