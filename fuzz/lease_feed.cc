@@ -43,7 +43,7 @@ void LeaseFeed::OnFrame(const io::Frame& frame) {
 void LeaseFeed::StepAndCheck() {
   replica::LeaseAgent::Output out;
   agent_.Step(now_, {.read_here = replica::kSlotA}, out);
-  COPPICE_CHECK(agent_.NextDeadline(now_) > now_, "a step does all that is due");
+  COPPICE_CHECK(agent_.NextDeadline() > now_, "a step does all that is due");
   for (const replica::ToGrantor& message : out.up) {
     CheckSurvivesEncoding(message);
     const auto* const release = std::get_if<replica::ReadLeaseRelease>(&message);

@@ -49,7 +49,7 @@ class UnreadableCopyTest : public testing::Test {
     api::Request request;
     request.method = api::Method::kState;
     request.bytes = question;
-    methods.Handle(request, std::make_unique<TestReplier>(peer_));
+    methods.Handle(state, request, std::make_unique<TestReplier>(peer_));
     while (host_.Work()) {
     }
     if (peer_.source != nullptr) peer_.source->Take(peer_.body);

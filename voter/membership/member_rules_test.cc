@@ -131,9 +131,9 @@ class Replacement : public testing::Test {
  protected:
   // Leads for `seconds`, in which it hears the members `live`.
   void Lead(int seconds, std::initializer_list<std::uint64_t> live) {
-    silence_.Step(now_, Term(1));
+    silence_.Step(now_);
     for (int i = 0; i < seconds; ++i) {
-      silence_.Step(now_ += kSecond, Term(1));
+      silence_.Step(now_ += kSecond);
       for (const std::uint64_t id : live) silence_.Heard(NodeId(id));
     }
   }
@@ -155,7 +155,7 @@ class Replacement : public testing::Test {
 
   Membership members_ = Started({1, 2, 3});
   ChangedMembers changed_;
-  Silence silence_{kSecond};
+  Silence silence_{0, kSecond};
   Time now_ = 0;
 };
 
