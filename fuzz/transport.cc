@@ -273,7 +273,6 @@ std::string Request(std::string_view bytes) {
   envelope.token = "token";
   envelope.consistency.mode = ReadMode::kBounded;
   envelope.consistency.max_staleness = 250 * kMillisecond;
-  envelope.attempt = 3;
   std::string payload;
   io::PutEnvelope(payload, envelope);
   return FrameStep(FrameType::kRequest, 1, payload.append(bytes));

@@ -31,7 +31,6 @@ enum Flag : std::uint8_t {
   kHasBounds = 2,
   kTrailers = 4,
   kRequireLeader = 8,
-  kHasAttempt = 16,
   kHasTrace = 32,
   kHasPrincipal = 64,  // principal and token
   kHasClient = 128,
@@ -39,10 +38,10 @@ enum Flag : std::uint8_t {
 constexpr std::size_t kFixedSize = 4;
 constexpr std::size_t kAddressSize = 18;
 constexpr std::size_t kPacingSize = 3;
-// Of an envelope without its strings: up to four varints, six fixed numbers, an address and the
+// Of an envelope without its strings: up to four varints, five fixed numbers, an address and the
 // pacing.
 constexpr std::size_t kNumbersSizeMax =
-    2 + kFixedSize + 4 * kVarintSizeMax + 6 * 8 + kAddressSize + kPacingSize;
+    2 + kFixedSize + 4 * kVarintSizeMax + 5 * 8 + kAddressSize + kPacingSize;
 constexpr std::uint64_t kNumberMax = INT64_MAX;  // of what is signed here
 
 template <typename Int>
@@ -64,7 +63,6 @@ std::uint8_t FlagsOf(const Envelope& envelope) {
     flags |= kHasBounds;
   if (want.trailers) flags |= kTrailers;
   if (want.require_leader) flags |= kRequireLeader;
-  if (envelope.attempt != 0) flags |= kHasAttempt;
   if ((envelope.trace_high | envelope.trace_low | envelope.span) != 0) flags |= kHasTrace;
   if (!envelope.principal.empty() || !envelope.token.empty()) flags |= kHasPrincipal;
   if (envelope.client != 0) flags |= kHasClient;
@@ -103,7 +101,6 @@ void PutEnvelope(std::string& out, const Envelope& envelope) {
     p = WriteVarint(p, static_cast<std::uint64_t>(want.min_revision));
     p = WriteLe(p, want.session_cluster);
   }
-  if ((flags & kHasAttempt) != 0) p = WriteLe(p, envelope.attempt);
   if ((flags & kHasTrace) != 0) {
     p = WriteLe(p, envelope.trace_high);
     p = WriteLe(p, envelope.trace_low);
@@ -152,7 +149,6 @@ bool ReadEnvelope(std::string_view& data, Envelope& envelope) {
   }
   envelope.deadline_left = static_cast<Micros>(deadline);
   if ((flags & kHasBounds) != 0 && !ReadBounds(reader, envelope.consistency)) return false;
-  if ((flags & kHasAttempt) != 0 && !reader.Fixed(envelope.attempt)) return false;
   if ((flags & kHasTrace) != 0 &&
       !(reader.Fixed(envelope.trace_high) && reader.Fixed(envelope.trace_low) &&
         reader.Fixed(envelope.span))) {

@@ -28,7 +28,6 @@ struct Envelope {
   std::uint64_t epoch = 0;   // with kToken
   Micros deadline_left = 0;  // 0 = none
   Consistency consistency;
-  std::uint64_t attempt = 0;
   std::uint8_t hops = 0;
   std::uint64_t client = 0;      // tells the sender's clients apart; 0 = unknown
   std::uint64_t trace_high = 0;  // W3 trace context; 0 = none

@@ -20,7 +20,6 @@ Envelope Full() {
   envelope.consistency.session_cluster = 0xfeedULL << 40;
   envelope.consistency.trailers = true;
   envelope.consistency.require_leader = true;
-  envelope.attempt = 5;
   envelope.hops = 2;
   envelope.client = 0xabcdULL << 40;
   envelope.trace_high = 1;
@@ -38,7 +37,6 @@ void ExpectEqual(const Envelope& a, const Envelope& b) {
   EXPECT_EQ(a.authenticated_by, b.authenticated_by);
   EXPECT_EQ(a.deadline_left, b.deadline_left);
   EXPECT_EQ(a.consistency, b.consistency);
-  EXPECT_EQ(a.attempt, b.attempt);
   EXPECT_EQ(a.hops, b.hops);
   EXPECT_EQ(a.client, b.client);
   EXPECT_EQ(a.trace_high, b.trace_high);
