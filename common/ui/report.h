@@ -25,8 +25,8 @@ struct Roster {
   void AddIfMissing(replica::Registration node);
 };
 
-// Report holds the latest news of each node, and writes the JSON of /ui/data
-// (docs/operating/status-page.md). Pure. Thread: one loop's.
+// Report holds the latest news of each node, and makes the ClusterReport of them
+// (docs/reference/status-page.md). Pure. Thread: one loop's.
 class Report {
  public:
   static constexpr std::size_t kNodesMax = 1000;
@@ -40,6 +40,8 @@ class Report {
 
   // After a pause in polling: a node that was not asked has not failed to answer.
   void Resume(Time now);
+  // After a stall of this process, which says nothing about any other.
+  void Forget(Time now);
 
   // What this process has applied by now. For a proxy: what it knows a voter to have applied.
   void SetApplied(Index applied) { applied_ = applied; }
@@ -55,8 +57,7 @@ class Report {
   // Whether the node has answered lately, or has not had the time to.
   bool Responsive(Time now, NodeId id) const;
   bool Connecting(Time now, NodeId id) const;  // the second of these
-  // `round` tells one report from the next.
-  std::string Json(Time now, std::uint64_t round) const;
+  ClusterReport Build(Time now) const;         // without its round
   // In the order of the roster. They are valid until the report changes.
   std::vector<NodeView> Views(Time now) const;
   ClusterUsage SumUsage(Time now) const;
@@ -80,9 +81,8 @@ class Report {
   static Contact ContactOf(Time now, const News& news);
   Index NewestApplied(Time now) const;
   Index NewestWhenSampled(Time now, const Question& asked) const;
-  std::uint64_t LagOf(Time now, NodeId id, const News& news) const;
-  void AppendNode(Time now, const NodeView& view, const replica::Registration& node,
-                  std::string& out) const;
+  std::uint64_t LagOf(Time now, NodeId id, const Figures& figures, Index newest) const;
+  NodeReport Describe(Time now, const NodeView& view, const replica::Registration& node) const;
 
   Roster roster_;
   std::size_t omitted_ = 0;

@@ -1,4 +1,4 @@
-# Prometheus alerting rules for Coppice. docs/operating/monitoring.md explains how to load them.
+# Prometheus alerting rules for Coppice. docs/operating/monitor.md explains how to load them.
 # Other programs export etcd_* and grpc_* series too; coppice_build_info keeps them out.
 groups:
   - name: coppice-nodes
@@ -236,6 +236,14 @@ groups:
         annotations:
           summary: The cluster of {{ $labels.job }} is limited by its {{ $labels.resource }}.
           description: coppicectl cluster says what to change, and whether more nodes would help.
+      # Only the leader reports overlaps. Tenants can read metrics, so they do not name the namespaces.
+      - alert: CoppiceNamespacesOverlap
+        expr: max by (job) (max_over_time(coppice_cluster_namespace_overlaps[2m])) > 0
+        for: 5m
+        labels: {severity: critical}
+        annotations:
+          summary: A namespace of {{ $labels.job }} contains another, so one tenant can read and delete the other's keys.
+          description: coppicectl cluster names the pair and its nodes. End the outer namespace with a separator, and move its keys.
       - alert: CoppiceSlowReads
         expr: histogram_quantile(0.99, rate(coppice_request_seconds_bucket{method="Range"}[5m])) > 0.25
         for: 10m
@@ -299,7 +307,7 @@ groups:
           summary: Voter {{ $labels.instance }} is stuck in a cutover, and etcd may refuse all writes.
           description: Restore the voters' quorum. Disarm etcd's alarm only after stopping Coppice for good.
 
-  # Only learners with --archive export these series. See docs/operating/backup-and-restore.md#gaps.
+  # Only learners with --archive export these series. See docs/operating/back-up.md#gaps.
   - name: coppice-archive
     rules:
       - alert: CoppiceArchiveTooOld

@@ -39,18 +39,19 @@ ARROWS = {
     "client": {"rpc", "proto", "base"},
     # Restores backups and reads data directories, so it knows their layout and can replay a log.
     "ctl": {"client", "process", "api", "archive", "backup", "mvcc", "mvcc_types", "mvcc_rocksdb", "state", "wal",
-            "io", "proto", "base"},
+            "ui", "io", "proto", "base"},
     "process": {"api", "auth", "load", "replica", "rpc", "tls", "trace", "io", "base"},
     "links": {"api", "auth", "replica", "mvcc_types", "trace", "io", "proto", "base"},
-    "ui": {"links", "api", "auth", "load", "rpc", "replica", "io", "base"},
+    "ui": {"links", "api", "auth", "load", "rpc", "replica", "tls", "io", "proto", "base"},
     # What voters and learners share.
     "node": {"ui", "links", "process", "api", "auth", "backup", "rpc", "state", "replica", "mvcc", "mvcc_types",
              "io", "load", "trace", "proto", "base"},
 }
 COMMON = set(ARROWS) - {"client", "ctl"}
-ARROWS["voter"] = ARROWS["learner"] = COMMON
+ARROWS["voter"] = COMMON
+ARROWS["learner"] = COMMON - {"raft", "wal"}
 # The proxy may use what learners and voters share, as long as no store and no raft comes with it.
-ARROWS["proxy"] = COMMON - {"raft", "wal", "state", "mvcc", "mvcc_rocksdb", "backup", "archive", "node"}
+ARROWS["proxy"] = ARROWS["learner"] - {"state", "mvcc", "mvcc_rocksdb", "backup", "archive", "node"}
 ANY = {"loadgen", "test", "bench", "fuzz"}
 
 # In the proxy, a folder includes only those after it.
@@ -58,13 +59,15 @@ PROXY_LAYERS = ["proxy/requests", "proxy/pool", "proxy/routing"]
 
 # Pure parts: same inputs, same outputs. A folder, or a stem with its `stem_*` files; tests are left out.
 PURE = [
-    "common/raft/", "common/replica/", "common/auth/", "common/links/census", "common/links/cluster_choice",
+    "voter/raft/", "common/replica/", "common/auth/", "common/links/census", "common/links/cluster_choice",
     "common/compat/", "common/migration/",
     *(f"common/api/watch/watch_{stem}" for stem in ("guard", "session", "writer")),
     *(f"client/{stem}" for stem in ("core", "credentials", "types", "endpoints", "keep_alive", "key_ledger", "retry",
                                     "session_revision", "watch_resume")),
     *(f"client/cache_{stem}" for stem in ("backlog", "contents", "core", "floors", "listing", "reads")),
     "proxy/grpc_proxy/resolver_lease",
+    *(f"voter/leader/{stem}" for stem in ("authority", "lease_ages", "lessor", "registry_keeper", "session_keeper",
+                                          "version_keeper")),
     "voter/stamps/", "common/archive/object", "learner/archive/recorder", "learner/archive/base_schedule",
     "proxy/routing/", "proxy/pool/backend_waits", "common/rpc/connection_admission", "voter/leader_contact",
     *(f"common/load/{stem}" for stem in ("accounting", "limiter", "sketch", "slow_log", "usage", "wait_history")),
@@ -76,7 +79,7 @@ PURE = [
 # These parts take only a data type (io::Origin, trace::SpanRef) from a header that also has impure classes.
 PURE_MAY_INCLUDE = {"proxy/requests/coalescer": ("common/io/activity.h", "common/trace/active_span.h"),
                     "proxy/requests/waiting_groups": ("common/io/activity.h", "common/io/fair_order.h")}
-PURE_MAY_INCLUDE |= {part: ("common/io/activity.h",) for part in PURE if part.startswith(("voter/attach/", "common/load/"))}
+PURE_MAY_INCLUDE |= {part: ("common/io/activity.h",) for part in PURE if part.startswith(("voter/attach/", "voter/leader/lessor", "common/load/"))}
 IMPURE = re.compile(
     r"(thread|mutex|shared_mutex|condition_variable|future|chrono|ctime|time\.h|random|fstream|"
     r"filesystem|unistd\.h|fcntl\.h|poll\.h|pthread\.h|sys/.*|netinet/.*|arpa/.*|"
@@ -107,6 +110,8 @@ def part_of(path):
     pieces = path.split("/")
     if path.startswith("client/ctl/"):
         return "ctl"
+    if path.startswith(("voter/raft/", "voter/wal/")):
+        return pieces[1]
     if pieces[0] != "common":
         return pieces[0] if pieces[0] in ARROWS or pieces[0] in ANY else None
     if len(pieces) < 3:

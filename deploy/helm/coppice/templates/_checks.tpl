@@ -24,6 +24,7 @@
 {{- include "coppice.checkChange" (list $ (splitList "," .data.UPSTREAM)) }}
 {{- include "coppice.checkStorage" $ }}
 {{- include "coppice.checkRestart" $ }}
+{{- include "coppice.checkLearners" $ }}
 {{- else }}
 {{- if .Release.IsUpgrade }}{{ include "coppice.checkNoVoters" . }}{{ end }}
 {{- end }}
@@ -59,6 +60,27 @@ values over to later ones. */}}
 {{- end }}
 {{- end }}
 
+{{/* Without a quorum no learner is ready, and the learners may have the last copy of the data. A changed pod template
+deletes their emptyDirs, from Kubernetes 1.37 all at once. Scaling down also deletes persistent volumes. */}}
+{{- define "coppice.checkLearners" -}}
+{{- $live := lookup "apps/v1" "StatefulSet" .Release.Namespace (print (include "coppice.name" .) "-learner") }}
+{{- $count := dig "spec" "replicas" 0 $live | int }}
+{{- if and $count (not (dig "status" "readyReplicas" 0 $live)) }}
+{{- $next := include "coppice.scalable" (list . "learner" "StatefulSet" .Values.learners) | fromYaml }}
+{{- $hash := get $next.metadata.annotations "coppice/template" }}
+{{- $action := "" }}
+{{- if and (not $live.spec.volumeClaimTemplates) (ne $hash (dig "metadata" "annotations" "coppice/template" "" $live)) }}
+{{- $action = "restarts learners that have no persistent volumes" }}
+{{- else if lt (dig "replicas" $count ($next.spec | default dict) | int) $count }}
+{{- $action = "removes learners" }}
+{{- end }}
+{{- $override := printf "%d-%s" .Release.Revision (trunc 8 $hash) }}
+{{- if and $action (ne (.Values.learners.forceRestart | default "") $override) }}
+{{- fail (printf "this upgrade %s, which deletes their data, but none is ready, so that may be the last copy: repair the cluster first, or back up the learners (docs/operating/recover.md) and add --set learners.forceRestart=%s" $action $override) }}
+{{- end }}
+{{- end }}
+{{- end }}
+
 {{/* Kubernetes refuses to change a StatefulSet's claim templates, and that would leave a failed release. */}}
 {{- define "coppice.checkStorage" -}}
 {{- range $component, $storage := dict "voter" .Values.voters.storage "learner" .Values.learners.storage }}
@@ -71,7 +93,7 @@ values over to later ones. */}}
 {{- $after = print (include "coppice.bytes" $storage.size) " " ($storage.className | default "") }}
 {{- end }}
 {{- if ne $before $after }}
-{{- fail (printf "%ss.storage cannot change while the StatefulSet %s exists: follow docs/operating/helm.md#grow-the-volumes" $component .metadata.name) }}
+{{- fail (printf "%ss.storage cannot change while the StatefulSet %s exists: follow docs/operating/kubernetes.md#grow-the-volumes" $component .metadata.name) }}
 {{- end }}
 {{- end }}
 {{- end }}
@@ -161,7 +183,7 @@ values over to later ones. */}}
 {{- fail "tls.peer.enabled cannot change, because voters with and without TLS cannot talk during a rolling restart: uninstall, which keeps the voters' volumes, and install again" }}
 {{- end }}
 {{- if and (ne $before $after) (or (ne $.Values.voters.bootstrap "join") (ne (int $.Values.voters.confirmReplicas) $after)) }}
-{{- fail (printf "voters.replicas would change from %d to %d: first add or remove the members with coppicectl, then also set voters.bootstrap=join,voters.confirmReplicas=%d (docs/operating/helm.md)" $before $after $after) }}
+{{- fail (printf "voters.replicas would change from %d to %d: first add or remove the members with coppicectl, then also set voters.bootstrap=join,voters.confirmReplicas=%d (docs/operating/kubernetes.md)" $before $after $after) }}
 {{- end }}
 {{- if and (gt $before 2) (le (mul 2 $after) $before) }}
 {{- fail (printf "voters.replicas would fall from %d to %d, which is not a quorum: remove fewer voters at a time" $before $after) }}
