@@ -10,7 +10,7 @@ namespace coppice::api {
 
 // RequestLatency records the successful key-value calls of one loop's clients for the status page:
 // reads by the ReadMode that served them, and writes. The histograms are in the order of
-// ui::kRequestKinds. Thread: the loop's.
+// their fields in proto/report.proto. Thread: the loop's.
 class RequestLatency {
  public:
   static constexpr std::size_t kWrites = 3;
