@@ -158,6 +158,7 @@ TEST_F(GathererTest, ItsOwnStallIsNotBlamedOnOthers) {
   Poll();
   learner.latest->Close(MakeStatus(StatusCode::kUnavailable, "the peer is silent"));
   clock.now += 6 * kSecond;
+  Pass(10 * kMillisecond);
   EXPECT_THAT(Poll(), testing::ContainsRegex(R"("contact":"ok".*"contact":"ok")"));
 
   learner.hangs = true;
