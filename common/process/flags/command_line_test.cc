@@ -170,6 +170,13 @@ TEST(ConfigFile, AFlagThatEtcdLacksMustNotContradictIt) {
   unsetenv("LINETEST_ZONE");
 }
 
+TEST(ConfigFile, AnotherSpellingOfABooleanIsNoContradiction) {
+  EXPECT_EQ(TestProgram().ParseFile("ui-show-names: true", {"--ui-show-names=1"}), "");
+  EXPECT_EQ(TestProgram().ParseFile("ui-show-names: false", {"--ui-show-names=0"}), "");
+  EXPECT_THAT(TestProgram().ParseFile("ui-show-names: true", {"--ui-show-names=0"}),
+              HasSubstr("different values"));
+}
+
 TEST(ConfigFile, OneThatSetsNothingIsRefused) {
   for (const char* yaml : {"", "\n", "\xef\xbb\xbf\r\n", "# name: a\n", "---\n", "{}",
                            "name:\nclient-transport-security: {cert-file: ''}\n"}) {

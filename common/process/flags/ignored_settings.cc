@@ -110,7 +110,9 @@ void IgnoredSettings::MayBeEmpty(const Setting& setting) {
 void IgnoredSettings::Overridden(const Setting& earlier, const Setting& later) {
   if (earlier.value == later.value) return;
   if (earlier.source != Setting::Source::kFile && later.source == Setting::Source::kFile) {
-    if (SameFlagValue(earlier.value, later.value)) return;
+    // The first value decides the type, and 1 may be a number or a boolean.
+    if (SameFlagValue(earlier.value, later.value) || SameFlagValue(later.value, earlier.value))
+      return;
     objections_.push_back({fmt::format("{} and {} have different values; remove one of them",
                                        earlier.origin, later.origin)});
     return;
