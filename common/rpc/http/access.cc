@@ -114,12 +114,15 @@ void HttpAccess::AddOwnName(std::string_view host) {
 
 bool HttpAccess::MayBeRebound(std::string_view origin, std::string_view host) const {
   if (any_origin_ || origin.empty()) return false;
+  if (checks_hosts() && !metrics_port) return false;  // AllowsHost decides
   // A page can hide its origin from its own server, by its referrer policy.
   if (origin != "null" && !IsOwnOrigin(origin, host, /*encrypted=*/false)) return false;
   // Without CORS headers, an https:// page can read only through a proxy that has its certificate.
   if (metrics_port && origin.starts_with("https://")) return false;
   const std::string name = CanonicalHost(host);
-  return name != "localhost" && !IsIpLiteral(name) && std::ranges::count(own_names_, name) == 0 &&
+  // Nobody can register a name below localhost (RFC 6761, section 6.3).
+  if (name == "localhost" || name.ends_with(".localhost")) return false;
+  return !IsIpLiteral(name) && std::ranges::count(own_names_, name) == 0 &&
          std::ranges::count(hosts_, name) == 0 &&
          std::ranges::count(origins_, CanonicalOrigin(origin)) == 0;
 }

@@ -65,7 +65,8 @@ bool CheckAccess(const HttpAccess& access, const MetadataKeys& keys, const Route
 }
 
 // TLS defeats DNS rebinding, and with authentication the page has no credentials. Returns false if
-// the request is refused.
+// the request is refused. The refusal does not suggest --host-whitelist, which would lock out the
+// programs and health checks that use other names.
 bool CheckRebinding(const ServerOptions& options, const RouteInput& input, HttpRoute& route) {
   if (input.encrypted || !options.http_access->MayBeRebound(input.origin, input.host) ||
       (options.auth_enabled && options.auth_enabled())) {
@@ -73,8 +74,7 @@ bool CheckRebinding(const ServerOptions& options, const RouteInput& input, HttpR
   }
   RefuseRoute(403,
               fmt::format("origin {} is not allowed, because its name is in none of this node's "
-                          "URLs: use an IP address, or add the origin to --cors or the name to "
-                          "--host-whitelist\n",
+                          "URLs: use an IP address, or add the origin to --cors\n",
                           QuoteHeader(input.origin)),
               route);
   if (options.http_access->metrics_port && options.transcoder != nullptr) {

@@ -124,6 +124,24 @@ TEST_F(Routing, WithoutTlsOrAuthenticationOnlyKnownNamesAreTheNodesOwn) {
   }
 }
 
+TEST_F(Routing, NamesBelowLocalhostAreTheNodesOwn) {
+  input = {"POST", "/v3/Unary", "db.localhost:1", "http://db.localhost:1"};
+  EXPECT_EQ(Route().kind, HttpRoute::Kind::kCall);
+  input = {"POST", "/v3/Unary", "notlocalhost", "http://notlocalhost"};
+  EXPECT_EQ(Route().response.status, 403);
+}
+
+TEST_F(Routing, AnUnknownNameIsToldOfARemedyThatWorksAndLocksNoProgramOut) {
+  input = {"POST", "/v3/Unary", "other.test", "http://other.test"};
+  const std::string refusal = Route().response.body;
+  EXPECT_THAT(refusal, testing::HasSubstr("--cors"));
+  EXPECT_THAT(refusal, testing::Not(testing::HasSubstr("--host-whitelist")));
+  ASSERT_TRUE(options.http_access->SetHosts("listed.test").ok());
+  EXPECT_EQ(Route().response.status, 421);
+  options.http_access->metrics_port = true;
+  EXPECT_EQ(Route().response.status, 403);
+}
+
 TEST_F(Routing, AMetricsPortOpensNoWebSocketAndDistrustsAHiddenOrigin) {
   options.http_access->metrics_port = true;
   input.origin = "null";
