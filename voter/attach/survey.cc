@@ -38,8 +38,9 @@ struct MemberSurvey : std::enable_shared_from_this<MemberSurvey> {
   struct Sample {
     std::int64_t responses = 0;
     std::int64_t own_requests_ended = 0;
-    std::int64_t watchers = 0;     // of other clients
-    std::int64_t keep_alives = 0;  // open streams of other clients
+    std::int64_t watchers = 0;         // of other clients
+    std::int64_t keep_alives = 0;      // open streams of other clients; a lower bound
+    std::int64_t all_keep_alives = 0;  // with ours
   };
 
   void Scrape() {
@@ -67,6 +68,11 @@ struct MemberSurvey : std::enable_shared_from_this<MemberSurvey> {
     use.set_watchers(std::max<std::int64_t>(std::min(first->watchers, now.watchers), 0));
     use.set_requests(std::max<std::int64_t>({now.responses - first->responses - own,
                                              std::min(first->keep_alives, now.keep_alives), 0}));
+    // Each of our renewals during a scrape may explain one open stream, and so can hide a client's.
+    if (use.watchers() == 0 && use.requests() == 0 && first->all_keep_alives > 0 &&
+        now.all_keep_alives > 0) {
+      use.set_error("a keep-alive stream is open, which may be a client's or this cluster's");
+    }
     done(use);
   }
 
@@ -74,10 +80,12 @@ struct MemberSurvey : std::enable_shared_from_this<MemberSurvey> {
     const bool copied = endpoint == session.endpoint && session.copier;
     const std::int64_t own_keep_alives =
         session.calls.own_use(endpoint).keep_alives.started - before_scrape.keep_alives.ended;
+    const std::int64_t all_keep_alives = KeepAliveStreamsIn(metrics);
     return {.responses = ResponsesIn(metrics),
             .own_requests_ended = before_scrape.requests.ended,
             .watchers = watchers - (copied ? session.copier->watchers() : 0),
-            .keep_alives = KeepAliveStreamsIn(metrics) - own_keep_alives};
+            .keep_alives = all_keep_alives - own_keep_alives,
+            .all_keep_alives = all_keep_alives};
   }
 
   Session& session;

@@ -200,10 +200,12 @@ def direct_use_of_etcd_stops_a_cutover(program):
     with rig.source(program) as etcd, rig.attached_to(etcd) as cluster:
         direct = etcd.client("v1")
         with busy_clients(cluster, cluster.client("p1").lease(ttl_s=SHORT_TTL_S)):
-            expect(use(), (None, None, None), "Coppice's own use")
+            expect(use()[1:], (None, None), "Coppice's own use")
         with contextlib.closing(direct.stream("LeaseKeepAlive", ID=direct.lease())) as renewals:
             assert renewals.next()  # It is silent during the survey.
             is_refused("0 watchers, 1 request")
+            with busy_clients(cluster, cluster.client("p1").lease(ttl_s=SHORT_TTL_S)):
+                eventually(lambda: any(use()))  # Coppice's renewals must not make etcd look unused.
         with contextlib.closing(direct.watch(key=b"k")):
             if not program:  # Coppice updates this gauge periodically.
                 eventually(lambda: etcd.metric("v1", "etcd_debugging_mvcc_watcher_total") == 2)
