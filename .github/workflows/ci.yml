@@ -67,15 +67,15 @@ jobs:
             ~/.cache/coppice/clang-tidy
           key: build-ci-${{ github.sha }}
           restore-keys: build-ci-
-      # go vet needs a newer Go than Debian's, and the nightly suites need more programs from conda-forge.
-      - uses: mamba-org/setup-micromamba@d7c9bd84e824b79d2af72a2d4196c7f4300d3476  # v3.0.0
+      - if: github.event_name != 'schedule'
+        run: .ci/run
+      - if: github.event_name == 'schedule'
+        uses: mamba-org/setup-micromamba@d7c9bd84e824b79d2af72a2d4196c7f4300d3476  # v3.0.0
         with:
           micromamba-binary-path: /usr/local/bin/micromamba
           init-shell: none
           generate-run-shell: false
           post-cleanup: none
-      - if: github.event_name != 'schedule'
-        run: .ci/run
       - name: Install the clients' toolchains
         if: matrix.part == 'consumers'
         run: |

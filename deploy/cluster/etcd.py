@@ -83,6 +83,7 @@ def recent_go() -> str | None:
         return go
     root = Path(cache_dir(), GO_VERSION)
     if not root.exists():
+        root.parent.mkdir(parents=True, exist_ok=True)
         module = f"golang.org/toolchain@v0.0.1-{GO_VERSION}.{system}-{machine}"
         done = subprocess.run([go, "mod", "download", "-json", module], cwd=root.parent, capture_output=True,
                               text=True, check=False)

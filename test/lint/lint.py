@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Runs flake8, mypy and shellcheck on every script that test/lint/lint_exempt.txt does not list.
 With --ci it also runs gofmt, go vet and ESLint. go vet checks whole packages, and downloads their modules.
-If a module needs a newer Go than the one on PATH, micromamba installs conda-forge's.
+If a module needs a newer Go than the one on PATH, it downloads that too.
 
 Tests (*_test.py, and test/ except the runner and the linters) need no type annotations.
 The last line is `N passed, N failed`.
@@ -16,9 +16,9 @@ import sys
 import tempfile
 from pathlib import Path
 
-sys.path.insert(0, str(Path(__file__).resolve().parents[1]))
+sys.path.insert(0, str(Path(__file__).resolve().parents[2] / "deploy"))
 
-from support import conda  # noqa: E402
+from cluster.etcd import recent_go  # noqa: E402
 
 ROOT = Path(__file__).resolve().parents[2]
 TOOLCHAIN = ROOT / "build" / "toolchain"
@@ -30,7 +30,6 @@ TYPED_TEST_FOLDERS = ("test/lint/", "test/runner/")
 ESLINT = ["/usr/bin/eslint", "--no-eslintrc", "--format=unix", f"--config={ROOT}/test/lint/eslint.json"]
 # gofmt exits with 0 when it lists files.
 GOFMT = ["sh", "-c", 'files=$(gofmt -l "$@") && [ -z "$files" ] || ! printf "%s: run gofmt -w\\n" $files', "gofmt"]
-FAIL = ["sh", "-c", 'echo "$0"; exit 1']
 ENVIRONMENT = {
     "MYPYPATH": ":".join(IMPORT_FOLDERS),
     "NODE_PATH": "/usr/share/nodejs",  # only Debian's own Node.js looks there by default
@@ -60,16 +59,11 @@ def go_version(text: str) -> tuple[int, ...]:
     return tuple(map(int, found.groups())) if found else ()
 
 
-def go_for(module: Path) -> str | None:
-    """Returns a Go that is new enough for the module, or None."""
+def go_for(module: Path) -> str:
+    """Returns the Go on PATH if it suits the module. If no newer one can be had, go vet fails and names the version."""
     wanted = go_version((module / "go.mod").read_text(encoding="utf-8"))
-
-    def suits(go: str) -> bool:
-        return go_version(subprocess.check_output([go, "version"], text=True)) >= wanted
-    if suits("go"):
-        return "go"
-    newer = conda.installed("go-nocgo", "go")
-    return str(newer) if newer and suits(str(newer)) else None
+    suits = go_version(subprocess.check_output(["go", "version"], text=True)) >= wanted
+    return "go" if suits else recent_go() or "go"
 
 
 def vet_commands(root: Path, sources: list[str], scratch: Path) -> dict[str, list[str]]:
@@ -77,12 +71,8 @@ def vet_commands(root: Path, sources: list[str], scratch: Path) -> dict[str, lis
     runs: dict[str, list[str]] = {}
     for package in sorted({Path(name).parent for name in sources}):
         module = next((root / up for up in (package, *package.parents) if (root / up / "go.mod").exists()), None)
-        go = go_for(module) if module else "go"
-        command = ["env", f"--chdir={package}", str(go), "vet"]
-        if go is None:
-            command = [*FAIL, f"{package}: its go.mod needs a newer Go. Put one on PATH, or install micromamba "
-                              "and delete build/conda/go-nocgo to get conda-forge's newest."]
-        elif module is None:
+        command = ["env", f"--chdir={package}", go_for(module) if module else "go", "vet"]
+        if module is None:
             command += sorted(path.name for path in (root / package).glob("*.go"))
         elif not (module / "go.sum").exists():
             # Go must complete the requirements, and does so in a copy.

@@ -56,18 +56,9 @@ class LintTest(unittest.TestCase):
             "m/go.mod": "module m\n\ngo 1.19\n", "m/good.go": "package p\n", "m/a/old.go": " " + self_assignment,
         }, {"m/spaces.go": "package  p\n", "m/b/vet.go": self_assignment, "no_module/vet.go": self_assignment})
 
-    def test_a_module_that_needs_a_newer_go_gets_one_or_fails(self):
-        if not shutil.which("go"):
-            self.skipTest("deploy/setup.sh --ci installs go")
-        go = "conda/go-nocgo/bin/go"
-        for version, expected in (("1.999", "ok   go vet m"), ("1.998", "FAIL go vet m")):
-            root = self.checkout({"m/go.mod": "module m\n\ngo 1.999\n", "m/good.go": "package p\n",
-                                  "conda/go-nocgo/.complete": "", go: f'#!/bin/sh\necho "$1 go{version}"\n'})
-            (root / go).chmod(0o755)
-            done = subprocess.run([lint.__file__, "--ci", "--root", root], capture_output=True, text=True, check=False,
-                                  env=dict(os.environ, COPPICE_CONDA_DIR=str(root / "conda")))
-            self.assertIn(expected, done.stdout)
-            self.assertEqual("vet go1.999" in done.stdout, done.returncode == 0, done)
+    def test_a_module_that_needs_a_newer_go_than_debians_is_vetted(self):
+        good = {"m/go.mod": "module m\n\ngo 1.24\n", "m/good.go": "package p\n\nvar N = min(1, 2)\n"}
+        self.assert_ci_reports("go", good, {"m/b/vet.go": "package p\n\nfunc F(x int) { x = x }\n"})
 
     def test_new_javascript_must_pass_eslint(self):
         modern = "export class A {\n  n = 0;\n  #a() {}\n  #b() { return window.a?.b ?? this.#a(); }\n}\n"
