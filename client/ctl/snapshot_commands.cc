@@ -286,7 +286,8 @@ class RestoreCommand final : public Command {
     fmt::print(
         "Restored into {}: restore the same file for every voter of the new cluster, then start "
         "them{}\n",
-        target_.data_dir, target_.identity ? "" : " with --initial-cluster");
+        target_.data_dir,
+        target_.identity ? "" : " with --initial-cluster and a new --initial-cluster-token");
     if (bump_ > 0) {
       fmt::print(
           "Raised the revision by {} and marked the history as compacted, so that clients read "
