@@ -31,7 +31,7 @@ struct ClientOptions {
   std::vector<CacheOptions> caches{};  // prefixes whose reads Range may serve from memory
 };
 
-// The coppice-* trailers of a reply (docs/using/consistency.md); "-" where there is none. A read
+// The coppice-* trailers of a reply (docs/reference/metadata.md); "-" where there is none. A read
 // from memory has the consistency "cache", and its proven staleness.
 struct Served {
   std::string by = "-";

@@ -30,7 +30,7 @@ constexpr rpc::MetadataKeys kMetadataKeys{
 // Whether the call has etcd's `hasleader: true`.
 bool RequiresLeader(const rpc::Metadata& metadata);
 
-// What a request may be served from, by docs/using/consistency.md: its own coppice-* metadata
+// What a request may be served from, by docs/reference/metadata.md: its own coppice-* metadata
 // first, then etcd's `serializable` flag, then the listener's default. Metadata that bounds without
 // naming a consistency tightens what the flag or the listener chose. Each key may have a
 // comma-separated list of values, of which the strictest holds.

@@ -6,7 +6,7 @@
 
 namespace coppice {
 
-// Whether a key has the shape of a lock's key (docs/using/leases-and-locks.md).
+// Whether a key has the shape of a lock's key (docs/reference/metadata.md).
 // python-etcd3 locks "/locks/NAME". Go's recipes and the Lock service use "NAME/LEASE", with the
 // lease ID in hexadecimal. Generated IDs have 16 digits; those of etcd and 0.8 can be shorter.
 inline bool LooksLikeLockKey(std::string_view key) {

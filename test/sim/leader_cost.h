@@ -1,8 +1,8 @@
 #pragma once
 
-// What the leader sends to other processes and is sent by them, as docs/operating/size.md counts
-// it, with heartbeats of 100 ms. Messages are frames of the internal transport. tree_test.cc
-// compares this with a simulated cluster.
+// What the leader sends to other processes and is sent by them, with heartbeats of 100 ms.
+// Messages are frames of the internal transport. tree_test.cc compares this with a simulated
+// cluster.
 namespace coppice::sim {
 
 // In a second without clients, for each follower. Read rounds keep what is below it fresh. They
