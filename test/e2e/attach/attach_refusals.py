@@ -81,6 +81,8 @@ def only_roots_certificate_or_password_attaches(program):
         editor.put(b"t/k", b"forwarded")
         expect(root.get(b"t/k"), b"forwarded")
         with contextlib.closing(Client(etcd.channel("v1", "root")).watch(key=b"t/k")):
+            if not program:  # Coppice updates this gauge periodically.
+                eventually(lambda: etcd.metric("v1", "etcd_debugging_mvcc_watcher_total") == 2)
             use, = attach_status(cluster.login("v1", "root"), survey=True)["direct_use"]
         expect((use.get("error"), use.get("watchers")), (None, "1"), "the direct use")
 
