@@ -290,6 +290,11 @@ void OpChecker::CheckRefusal(const OpRecord& op) {
   if (code == StatusCode::kResourceExhausted) return;
   if (api::IsAuthRefusal(op.status)) return;  // CheckAuth judges it
   if (op.other_cluster && code == StatusCode::kFailedPrecondition) return;
+  // A proxy refuses a hash that it could not compare with every voter's.
+  if (op.kind == OpKind::kHashKv && code == StatusCode::kFailedPrecondition &&
+      MessageOf(op.status).starts_with("coppice-proxy: compared the hashes of")) {
+    return;
+  }
   Fail("B3", op, "an error that nothing explains");
 }
 
