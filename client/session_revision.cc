@@ -3,11 +3,12 @@
 #include <fmt/format.h>
 
 #include <algorithm>
-#include <charconv>
 #include <optional>
 #include <string_view>
 #include <utility>
 #include <vector>
+
+#include "common/base/coding.h"
 
 namespace coppice::client {
 namespace {
@@ -16,20 +17,6 @@ constexpr std::string_view kConsistency = "coppice-consistency";
 constexpr std::string_view kMaxStaleness = "coppice-max-staleness";
 constexpr std::string_view kMinRevision = "coppice-min-revision";
 constexpr std::string_view kBehindMinRevision = "the server ignored coppice-min-revision";
-
-std::string_view NameOf(ReadMode mode) {
-  switch (mode) {
-    case ReadMode::kLinearizable:
-      return "linearizable";
-    case ReadMode::kBounded:
-      return "bounded";
-    case ReadMode::kLeased:
-      return "leased";
-    case ReadMode::kSerializable:
-      return "serializable";
-  }
-  return "";
-}
 
 // The metadata key can be repeated, and each value can be a comma-separated list.
 std::vector<std::string_view> MinRevisionValues(const Metadata& metadata) {
@@ -48,21 +35,14 @@ std::vector<std::string_view> MinRevisionValues(const Metadata& metadata) {
   return values;
 }
 
-template <typename Int>
-bool ParseEntireInteger(std::string_view text, int base, Int& out) {
-  const char* const end = text.data() + text.size();
-  const auto [rest, error] = std::from_chars(text.data(), end, out, base);
-  return error == std::errc() && rest == end;
-}
-
 // Parses [<cluster ID in hex>/]<revision>.
 std::optional<ReplyHeader> ParseMinRevision(std::string_view text) {
   ReplyHeader out;
   if (const std::size_t slash = text.find('/'); slash != std::string_view::npos) {
-    if (!ParseEntireInteger(text.substr(0, slash), 16, out.cluster_id)) return std::nullopt;
+    if (!ParseWhole(text.substr(0, slash), 16, out.cluster_id)) return std::nullopt;
     text.remove_prefix(slash + 1);
   }
-  if (!ParseEntireInteger(text, 10, out.revision) || out.revision < 0) return std::nullopt;
+  if (!ParseWhole(text, 10, out.revision) || out.revision < 0) return std::nullopt;
   return out;
 }
 
@@ -94,7 +74,7 @@ bool SessionRevision::ContinueAfter(const Status& refusal) {
   const std::size_t found = message.find(advice);
   std::uint64_t named = 0;
   if (found == std::string_view::npos ||
-      !ParseEntireInteger(message.substr(found + advice.size()), 16, named)) {
+      !ParseWhole(message.substr(found + advice.size()), 16, named)) {
     return false;
   }
   if (etcd_cluster_id_ == 0) etcd_cluster_id_ = std::exchange(cluster_id_, named);

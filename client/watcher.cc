@@ -4,14 +4,10 @@
 #include <utility>
 
 #include "client/caches.h"
+#include "client/rpc_calls.h"
 
 namespace coppice::client {
 namespace {
-
-CallOptions WithLeader(CallOptions options) {
-  options.metadata.emplace_back("hasleader", "true");
-  return options;
-}
 
 WatchReply Summary(const etcdserverpb::WatchResponse& response) {
   WatchReply reply;
@@ -35,7 +31,7 @@ Watcher::Watcher(Driver& driver, const etcdserverpb::WatchCreateRequest& create,
   Begin begin;
   begin.kind = Kind::kWatch;
   begin.deadline = options.timeout ? Now() + *options.timeout : kNever;
-  begin.options = WithLeader(options);
+  begin.options = RequireLeader(options);
   begin.watch_start = create.start_revision();
   driver_.Start(begin, mailbox_);
   on_stop_.emplace(options.stop, [this] { Cancel(); });

@@ -178,7 +178,6 @@ class Asker final : public io::ConnectionHandler, public links::Backend::Observe
     Ask();
   }
   void OnFrame(links::Backend& /*backend*/, const io::Frame& frame) override { CheckFrame(frame); }
-  void OnWritable(links::Backend& /*backend*/) override {}
 
   io::Loop& loop_;
   Dialer dialer_;

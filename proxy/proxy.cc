@@ -187,7 +187,6 @@ Proxy::Proxy(const ProxyOptions& options, process::Host& host, links::Affiliatio
   settings.watches.events.AddMetrics(metrics_);
   settings.watches.watch_memory = &watch_memory_;
   watch_memory_.AddMetrics(metrics_);
-  settings.watches.loops = runtime_.io_count();
   settings.on_change = [this](ProxyLoop& loop) { OnChange(loop); };
   settings.started = [this] { return ready_loops_ == runtime_.io_count(); };
   settings.node.pool.on_replaced = [this](const links::Replacement& replacement) {

@@ -46,7 +46,6 @@ class Watches final : public api::StreamHandler,
     replica::OnCompacted on_compacted{};
     const mvcc::WatchMemory* watch_memory = nullptr;
     std::function<std::string()> history{};  // as in api::WatchEdgeOptions
-    int loops = 1;
     Watches* home = nullptr;  // the first loop's; null: this is it
   };
   Watches(io::Loop& loop, ProxyNode& node, Options options);

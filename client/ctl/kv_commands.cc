@@ -1,6 +1,5 @@
 #include <fmt/format.h>
 
-#include <charconv>
 #include <chrono>
 #include <thread>
 
@@ -9,6 +8,7 @@
 #include "client/ctl/requests.h"
 #include "client/ctl/text.h"
 #include "client/ctl/unused_flags.h"
+#include "common/base/coding.h"
 #include "common/process/flags/flag_values.h"
 
 namespace coppice::ctl {
@@ -141,8 +141,7 @@ class CompactionCommand final : public Command {
     if (arguments.size() != 1) return BadArgs("compaction command needs 1 argument");
     const std::string_view text = process::TrimValue(arguments[0]);
     std::int64_t revision = 0;
-    const auto [end, error] = std::from_chars(text.data(), text.data() + text.size(), revision);
-    if (error != std::errc() || end != text.data() + text.size()) {
+    if (!ParseWhole(text, 10, revision)) {
       return Error(fmt::format("strconv.ParseInt: parsing {}: invalid syntax", Quote(text)));
     }
     etcdserverpb::CompactionRequest request;

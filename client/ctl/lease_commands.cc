@@ -1,7 +1,6 @@
 #include <fmt/format.h>
 
 #include <algorithm>
-#include <charconv>
 #include <chrono>
 #include <cstdio>
 #include <thread>
@@ -11,6 +10,7 @@
 #include "client/ctl/requests.h"
 #include "client/ctl/text.h"
 #include "client/retry.h"
+#include "common/base/coding.h"
 #include "common/process/flags/flag_values.h"
 
 namespace coppice::ctl {
@@ -45,8 +45,7 @@ class GrantCommand final : public Command {
     if (arguments.size() != 1) return BadArgs("lease grant command needs TTL argument");
     const std::string_view text = process::TrimValue(arguments[0]);
     std::int64_t ttl = 0;
-    const auto [end, error] = std::from_chars(text.data(), text.data() + text.size(), ttl);
-    if (error != std::errc() || end != text.data() + text.size()) {
+    if (!ParseWhole(text, 10, ttl)) {
       return BadArgs(
           fmt::format("bad TTL (strconv.ParseInt: parsing {}: invalid syntax)", Quote(text)));
     }

@@ -1,12 +1,12 @@
 #include <fmt/format.h>
 #include <fmt/ranges.h>
 
-#include <charconv>
 #include <chrono>
 #include <cstdio>
 
 #include "client/ctl/command.h"
 #include "client/ctl/text.h"
+#include "common/base/coding.h"
 #include "common/base/version.h"
 #include "common/process/flags/flag_values.h"
 
@@ -110,8 +110,7 @@ class MoveLeaderCommand final : public Command {
     if (arguments.size() != 1) return BadArgs("move-leader takes one member ID");
     const std::string_view text = process::TrimValue(arguments[0]);
     std::uint64_t target = 0;
-    const auto [end, error] = std::from_chars(text.data(), text.data() + text.size(), target, 16);
-    if (error != std::errc() || end != text.data() + text.size()) {
+    if (!ParseWhole(text, 16, target)) {
       return BadArgs(fmt::format("{} is not a member ID in hexadecimal", Quote(text)));
     }
     // An endpoint that fails matters only if the leader is not among the others.

@@ -1,11 +1,11 @@
 #include <fmt/format.h>
 
-#include <charconv>
 #include <string>
 #include <vector>
 
 #include "client/ctl/command.h"
 #include "client/ctl/text.h"
+#include "common/base/coding.h"
 #include "common/process/flags/flag_values.h"
 
 namespace coppice::ctl {
@@ -14,8 +14,7 @@ namespace {
 Outcome MemberOf(const std::vector<std::string>& arguments, std::uint64_t& id) {
   if (arguments.size() != 1) return BadArgs("member ID is not provided");
   const std::string_view text = process::TrimValue(arguments[0]);
-  const auto [end, error] = std::from_chars(text.data(), text.data() + text.size(), id, 16);
-  if (error == std::errc() && end == text.data() + text.size()) return {};
+  if (ParseWhole(text, 16, id)) return {};
   return BadArgs(fmt::format("bad member ID arg ({}), expecting ID in Hex", text));
 }
 

@@ -3,7 +3,6 @@
 #include <fmt/format.h>
 
 #include <algorithm>
-#include <charconv>
 #include <iostream>
 #include <iterator>
 #include <optional>
@@ -11,6 +10,7 @@
 #include "client/ctl/input_text.h"
 #include "client/ctl/text.h"
 #include "client/ctl/unused_flags.h"
+#include "common/base/coding.h"
 #include "common/base/stray_text.h"
 #include "common/process/flags/flag_values.h"
 
@@ -22,8 +22,7 @@ using etcdserverpb::RangeRequest;
 
 bool ParseNumber(std::string_view text, int base, std::int64_t& out) {
   text = process::TrimValue(text);
-  const auto [end, error] = std::from_chars(text.data(), text.data() + text.size(), out, base);
-  return error == std::errc() && end == text.data() + text.size();
+  return ParseWhole(text, base, out);
 }
 
 // The key and range_end of arguments with --prefix or --from-key.

@@ -11,6 +11,7 @@
 #include "common/api/wire/ownership.h"
 #include "common/api/wire/parse.h"
 #include "common/api/wire/prefixes.h"
+#include "common/base/coding.h"
 #include "common/base/crc32c.h"
 #include "common/rpc/server.h"
 
@@ -57,13 +58,6 @@ Status ParseStaleness(std::string_view key, std::string_view value, Consistency&
   return OkStatus();
 }
 
-template <typename Int>
-bool ParseWhole(std::string_view text, int base, Int& out) {
-  const char* const end = text.data() + text.size();
-  const auto [rest, error] = std::from_chars(text.data(), end, out, base);
-  return error == std::errc() && rest == end;
-}
-
 Status ParseMinRevision(std::string_view key, std::string_view value, Consistency& out) {
   std::string_view revision = value;
   const std::size_t slash = value.find('/');
@@ -96,21 +90,6 @@ Status CheckBounds(const Names& names, const Consistency& c) {
     return Invalid(std::move(message));
   }
   return OkStatus();
-}
-
-// A higher rank promises all that a lower one does.
-int StrictnessOf(ReadMode mode) {
-  switch (mode) {
-    case ReadMode::kSerializable:
-      return 0;
-    case ReadMode::kBounded:
-      return 1;
-    case ReadMode::kLeased:
-      return 2;
-    case ReadMode::kLinearizable:
-      break;
-  }
-  return 3;
 }
 
 // Removes the first value from a comma-separated list, with the separators that follow it.
@@ -307,20 +286,6 @@ void WarnOfOption(std::string_view key, std::string_view value,
 }
 
 }  // namespace
-
-std::string_view NameOf(ReadMode mode) {
-  switch (mode) {
-    case ReadMode::kLinearizable:
-      return "linearizable";
-    case ReadMode::kBounded:
-      return "bounded";
-    case ReadMode::kSerializable:
-      return "serializable";
-    case ReadMode::kLeased:
-      return "leased";
-  }
-  return "unknown";
-}
 
 bool RequiresLeader(const rpc::Metadata& metadata) {
   return metadata.flag;

@@ -60,7 +60,4 @@ Status ParseListenerDefault(std::string_view query, ListenerDefault& out,
 constexpr std::size_t kNamespaceBytesMax = 1024;
 Status EncloseInNamespace(std::string_view prefix, ListenerDefault& listener);
 
-// "linearizable", ...
-std::string_view NameOf(ReadMode mode);
-
 }  // namespace coppice::api

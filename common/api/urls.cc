@@ -2,9 +2,9 @@
 
 #include <algorithm>
 #include <cctype>
-#include <charconv>
 
 #include "common/api/metadata.h"
+#include "common/base/coding.h"
 #include "common/base/printable.h"
 
 namespace coppice::api {
@@ -70,9 +70,7 @@ Status ParseAuthority(std::string_view flag, std::string_view text, std::string_
   if (rest.empty()) return Invalid(flag, text, "the port is missing; expected http://host:port");
   if (!rest.starts_with(':')) return Invalid(flag, text, kForm);
   rest.remove_prefix(1);
-  const char* const end = rest.data() + rest.size();
-  const auto [stop, error] = std::from_chars(rest.data(), end, out.port);
-  if (error != std::errc() || stop != end) {
+  if (!ParseWhole(rest, 10, out.port)) {
     return Invalid(flag, text, "the port is not a number from 0 to 65535");
   }
   out.host = host;

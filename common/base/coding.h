@@ -1,6 +1,7 @@
 #pragma once
 
 #include <bit>
+#include <charconv>
 #include <cstdint>
 #include <cstring>
 #include <string>
@@ -40,6 +41,15 @@ inline std::uint64_t GetBe64(const char* p) {
 }
 inline std::uint32_t GetBe32(const char* p) {
   return __builtin_bswap32(GetLe<std::uint32_t>(p));
+}
+
+// --- Text. Returns false unless all of `text` is one number that fits `out`.
+
+template <typename Int>
+bool ParseWhole(std::string_view text, int base, Int& out) {
+  const char* const end = text.data() + text.size();
+  const auto [rest, error] = std::from_chars(text.data(), end, out, base);
+  return error == std::errc() && rest == end;
 }
 
 // --- Protobuf's wire format (varints, tags, length-delimited fields), for messages that are

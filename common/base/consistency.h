@@ -3,6 +3,7 @@
 #include <array>
 #include <cstdint>
 #include <optional>
+#include <string_view>
 
 #include "common/base/ids.h"
 #include "common/base/time.h"
@@ -19,6 +20,36 @@ enum class ReadMode : std::uint8_t {
 };
 constexpr std::array<ReadMode, 4> kReadModes = {ReadMode::kLinearizable, ReadMode::kBounded,
                                                 ReadMode::kSerializable, ReadMode::kLeased};
+
+// As in coppice-consistency.
+constexpr std::string_view NameOf(ReadMode mode) {
+  switch (mode) {
+    case ReadMode::kLinearizable:
+      return "linearizable";
+    case ReadMode::kBounded:
+      return "bounded";
+    case ReadMode::kSerializable:
+      return "serializable";
+    case ReadMode::kLeased:
+      return "leased";
+  }
+  return "unknown";
+}
+
+// A higher rank promises all that a lower one does.
+constexpr int StrictnessOf(ReadMode mode) {
+  switch (mode) {
+    case ReadMode::kSerializable:
+      return 0;
+    case ReadMode::kBounded:
+      return 1;
+    case ReadMode::kLeased:
+      return 2;
+    case ReadMode::kLinearizable:
+      break;
+  }
+  return 3;
+}
 
 constexpr ReadMode WithoutLease(ReadMode mode) {
   return mode == ReadMode::kLeased ? ReadMode::kLinearizable : mode;

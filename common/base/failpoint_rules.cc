@@ -2,10 +2,11 @@
 
 #include <fmt/format.h>
 
-#include <charconv>
 #include <optional>
 #include <utility>
 #include <vector>
+
+#include "common/base/coding.h"
 
 namespace coppice::failpoint {
 namespace {
@@ -30,8 +31,7 @@ std::optional<std::uint64_t> NumberOf(std::string_view word, std::string_view na
   }
   word.remove_prefix(name.size() + 1);
   std::uint64_t value = 0;
-  const auto [end, error] = std::from_chars(word.data(), word.data() + word.size(), value);
-  if (error != std::errc() || end != word.data() + word.size()) return std::nullopt;
+  if (!ParseWhole(word, 10, value)) return std::nullopt;
   return value;
 }
 

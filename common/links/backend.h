@@ -53,7 +53,6 @@ class Backend final : private Link::Observer {
     virtual void OnAnswered(Backend& /*backend*/, Micros /*latency*/) {}
     // kNodeState, kRegistry, kGoAway and the watch frames.
     virtual void OnFrame(Backend& backend, const io::Frame& frame) = 0;
-    virtual void OnWritable(Backend& /*backend*/) {}
   };
 
   Backend(io::Loop& loop, io::Transport& transport, Link::Options address, Observer& observer,
@@ -123,7 +122,6 @@ class Backend final : private Link::Observer {
   void OnPartialFrame(Link& /*link*/) override { bulk_at_ = received_at_ = loop_.Refresh(); }
   void OnDown(Link& /*link*/, const Status& reason) override { Down(reason); }
   void OnFailed(Link& /*link*/, const Status& reason) override { Down(reason); }
-  void OnWritable(Link& /*link*/) override { observer_.OnWritable(*this); }
   void OnReply(const io::Frame& frame);
   void OnHeld(io::StreamId stream);
   void OnFirstPart(std::uint32_t index, std::string_view payload);

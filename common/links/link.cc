@@ -55,9 +55,6 @@ class Link::Impl final : public io::ConnectionHandler, public std::enable_shared
   void OnPartialFrame(io::Connection& /*connection*/) override {
     if (!stopped) observer.OnPartialFrame(link);
   }
-  void OnWritable(io::Connection& /*connection*/) override {
-    if (!stopped) observer.OnWritable(link);
-  }
   void OnClosed(io::Connection& /*connection*/, const Status& reason) override {
     const auto keep = std::move(self);
     connection = nullptr;

@@ -28,7 +28,6 @@ class Link {
     virtual void OnDown(Link& link, const Status& reason) = 0;  // after OnUp
     // A dial that did not end in OnUp.
     virtual void OnFailed(Link& /*link*/, const Status& /*reason*/) {}
-    virtual void OnWritable(Link& /*link*/) {}
   };
   struct Options {
     std::string host;

@@ -477,10 +477,4 @@ const char* DistributionName(Distribution distribution) {
   return kNames[static_cast<int>(distribution)];
 }
 
-const char* ModeName(ReadMode mode) {
-  static constexpr const char* kNames[] = {"linearizable", "bounded", "serializable", "leased"};
-  static_assert(std::size(kNames) == kReadModes.size());
-  return kNames[static_cast<int>(mode)];
-}
-
 }  // namespace coppice::loadgen

@@ -156,6 +156,5 @@ constexpr std::string_view kEtcdLacks =
 
 const char* ScenarioName(Scenario scenario);
 const char* DistributionName(Distribution distribution);
-const char* ModeName(ReadMode mode);
 
 }  // namespace coppice::loadgen

@@ -14,7 +14,7 @@ ServedAs CoppiceServed(std::string_view mode) {
 
 TEST(ReadModes, AWeakerReplyIsWrongAndAStricterOneIsNot) {
   for (const ReadMode mode : kReadModes) {
-    EXPECT_EQ(Judge(mode, CoppiceServed(ModeName(mode))), Verdict::kAsAsked);
+    EXPECT_EQ(Judge(mode, CoppiceServed(NameOf(mode))), Verdict::kAsAsked);
     EXPECT_EQ(Judge(mode, CoppiceServed("")), Verdict::kUnconfirmed);
   }
   EXPECT_EQ(Judge(ReadMode::kLinearizable, CoppiceServed("leased")), Verdict::kWrong);

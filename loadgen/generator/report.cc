@@ -130,7 +130,7 @@ std::string RunJson(const Options& options, const RunResult& result) {
   };
   std::string modes;
   for (const ReadMode mode : used("--consistency", options.modes, {ReadMode::kLinearizable})) {
-    modes += (modes.empty() ? "" : ",") + std::string(ModeName(mode));
+    modes += (modes.empty() ? "" : ",") + std::string(NameOf(mode));
   }
   std::string targets;
   for (const Endpoint& target : options.targets) {

@@ -19,7 +19,6 @@ class BootLog {
       : applied_(applied), applied_term_(term), commit_(commit), window_bytes_(window_bytes) {}
 
   Index applied() const { return applied_; }
-  Term applied_term() const { return applied_term_; }
   void Replay(const EntryPtr& entry);
   // `configuration` is that of the state store, or the initial cluster.
   raft::BootState Finish(const wal::Recovered& recovered, raft::Configuration configuration);

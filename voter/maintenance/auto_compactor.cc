@@ -1,9 +1,9 @@
 #include "voter/maintenance/auto_compactor.h"
 
 #include <algorithm>
-#include <charconv>
 
 #include "common/api/duration.h"
+#include "common/base/coding.h"
 #include "common/base/log.h"
 #include "common/base/stray_text.h"
 
@@ -47,9 +47,7 @@ StatusOr<AutoCompactor::Options> ParseAutoCompaction(const std::string& mode,
                                                      const std::string& retention) {
   AutoCompactor::Options options;
   std::int64_t number = 0;
-  const char* const end = retention.data() + retention.size();
-  const auto [rest, error] = std::from_chars(retention.data(), end, number);
-  const bool is_number = error == std::errc() && rest == end && number >= 0;
+  const bool is_number = ParseWhole(retention, 10, number) && number >= 0;
   if (mode == "revision" && is_number) {
     options.revisions_kept = number;
   } else if (mode == "periodic" && is_number && number < 1'000'000) {

@@ -2,8 +2,6 @@
 
 #include <fmt/format.h>
 
-#include <charconv>
-
 #include "common/base/coding.h"
 #include "common/base/crc32c.h"
 
@@ -26,12 +24,6 @@ void AppendRecord(RecordKind kind, Term term, Index index, std::string_view payl
   char bytes[kRecordHeaderSize];
   EncodeRecordHeader(header, bytes);
   out.append(bytes, sizeof(bytes)).append(payload);
-}
-
-bool ParseHex(std::string_view digits, std::uint64_t& value) {
-  const char* end = digits.data() + digits.size();
-  const auto [stop, error] = std::from_chars(digits.data(), end, value, 16);
-  return error == std::errc() && stop == end;
 }
 
 }  // namespace
@@ -88,8 +80,8 @@ bool ParseSegmentFileName(std::string_view name, std::uint64_t& sequence, Index&
   if (name.size() != 2 * kHexDigits + 1 + kSegmentSuffix.size()) return false;
   std::uint64_t index = 0;
   if (!name.ends_with(kSegmentSuffix) || name[kHexDigits] != '-' ||
-      !ParseHex(name.substr(0, kHexDigits), sequence) ||
-      !ParseHex(name.substr(kHexDigits + 1, kHexDigits), index)) {
+      !ParseWhole(name.substr(0, kHexDigits), 16, sequence) ||
+      !ParseWhole(name.substr(kHexDigits + 1, kHexDigits), 16, index)) {
     return false;
   }
   next_index = Index(index);

@@ -2,10 +2,10 @@
 
 #include <fmt/format.h>
 
-#include <charconv>
 #include <utility>
 
 #include "client/ctl/text.h"
+#include "common/base/coding.h"
 #include "common/base/printable.h"
 #include "common/process/flags/flag_values.h"
 
@@ -57,8 +57,7 @@ void AddRepair(const KeyRepair& repair, std::string value, etcdserverpb::TxnRequ
 bool ParseRevisions(std::string_view text, Revision& first, Revision& last) {
   const auto parse = [](std::string_view part, Revision& out) {
     part = process::TrimValue(part);
-    const auto [end, error] = std::from_chars(part.data(), part.data() + part.size(), out);
-    return error == std::errc() && end == part.data() + part.size();
+    return ParseWhole(part, 10, out);
   };
   const std::size_t dots = text.find("..");
   return parse(text.substr(0, dots), first) &&

@@ -5,7 +5,6 @@
 
 #include <algorithm>
 #include <array>
-#include <charconv>
 #include <cmath>
 #include <optional>
 #include <set>
@@ -15,6 +14,7 @@
 #include "absl/strings/ascii.h"
 #include "absl/strings/escaping.h"
 #include "absl/strings/numbers.h"
+#include "common/base/coding.h"
 #include "common/base/printable.h"
 #include "common/process/flags/flag_values.h"
 
@@ -80,8 +80,7 @@ StatusOr<std::vector<std::string>> SplitLimitWords(std::string_view line) {
 
 std::optional<std::uint64_t> ParseLimitDecimal(std::string_view text) {
   std::uint64_t number = 0;
-  const auto [end, error] = std::from_chars(text.data(), text.data() + text.size(), number);
-  if (error != std::errc() || end != text.data() + text.size()) return std::nullopt;
+  if (!ParseWhole(text, 10, number)) return std::nullopt;
   return number;
 }
 
