@@ -38,8 +38,6 @@ class Contender {
   // Whether it acquired the name, the session is alive, and the key was not seen to be deleted.
   bool owns() const { return revision_ != 0 && !deleted_ && session_.alive(); }
   etcdserverpb::Compare IsOwner() const;
-  Session& session() const { return session_; }
-  const std::string& name() const { return name_; }
   const std::string& key() const { return key_; }
   Revision revision() const { return revision_; }
 

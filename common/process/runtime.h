@@ -31,7 +31,6 @@ class Runtime {
   io::Loop& core() { return *loops_.front(); }
   io::Loop& io(int index) { return *loops_[first_io_ + static_cast<std::size_t>(index)]; }
   int io_count() const { return static_cast<int>(loops_.size() - first_io_); }
-  int threads() const { return static_cast<int>(loops_.size()); }
   bool one_loop() const { return loops_.size() == 1; }
   Budget& memory() { return memory_; }
   Budget& watch_bytes() { return watch_bytes_; }  // only a sum: mvcc::WatchMemory has the limit
