@@ -46,7 +46,7 @@ class Watches final : public api::StreamHandler,
     replica::OnCompacted on_compacted{};
     const mvcc::WatchMemory* watch_memory = nullptr;
     std::function<std::string()> history{};  // as in api::WatchEdgeOptions
-    Watches* home = nullptr;  // the first loop's; null: this is it
+    Watches* home = nullptr;                 // the first loop's; null: this is it
   };
   Watches(io::Loop& loop, ProxyNode& node, Options options);
   ~Watches() override;
