@@ -62,7 +62,7 @@ def configures_without_tests(prefix):
 def every_example_is_run():
     suites = "".join(Path(__file__).with_name(name).read_text()
                      for name in ("packages.py", "from_source.py", "conda_forge.py"))
-    taken = [example(text) for text in re.findall(r'example\("(.*?)"\)', suites)]
+    taken = [example(text) for text in re.findall(r'example\("([^"]*)"\)', suites)]
     assert_none(f"no suite runs `{block[0]}`" for block in PAGE.shell_blocks() if block not in taken)
 
 
