@@ -182,7 +182,8 @@ def assert_recovers(cluster, names):
     wait(lambda: not any(map(cluster.not_ready, names)))
     for name in names:
         put(cluster, name)
-    wait(lambda: len(hashes(cluster, names)) == 1)
+    stores = [name for name in names if cluster.node(name).role != "proxy"]  # A proxy's hash needs every voter.
+    wait(lambda: len(hashes(cluster, stores)) == 1)
 
 
 def assert_peak(cluster, name, limit_mib=128):
