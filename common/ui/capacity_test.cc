@@ -3,6 +3,7 @@
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
+#include "common/ui/load_window.h"
 #include "common/ui/testing/polled_cluster.h"
 
 namespace coppice::ui {
