@@ -23,6 +23,12 @@ std::int64_t ResponsesIn(std::string_view metrics) {
   return static_cast<std::int64_t>(total);
 }
 
+// These are counted apart, so that a read of ours during a scrape cannot hide a client's renewal.
+std::int64_t RenewalsIn(std::string_view metrics) {
+  return static_cast<std::int64_t>(
+      SumOfMetric(metrics, "grpc_server_msg_sent_total", R"("LeaseKeepAlive")").value_or(0));
+}
+
 // A lock's holder renews too rarely for a survey to see it, but most clients keep the stream open.
 std::int64_t KeepAliveStreamsIn(std::string_view metrics) {
   constexpr std::string_view kMethod = R"("LeaseKeepAlive")";
@@ -38,6 +44,8 @@ struct MemberSurvey : std::enable_shared_from_this<MemberSurvey> {
   struct Sample {
     std::int64_t responses = 0;
     std::int64_t own_requests_ended = 0;
+    std::int64_t renewals = 0;
+    std::int64_t own_renewals_ended = 0;
     std::int64_t watchers = 0;         // of other clients
     std::int64_t keep_alives = 0;      // open streams of other clients; a lower bound
     std::int64_t all_keep_alives = 0;  // with ours
@@ -64,9 +72,12 @@ struct MemberSurvey : std::enable_shared_from_this<MemberSurvey> {
     }
     const std::int64_t own =
         session.calls.own_use(endpoint).requests.started - first->own_requests_ended;
+    const std::int64_t own_renewals =
+        session.calls.own_use(endpoint).keep_alives.started - first->own_renewals_ended;
     // A stream counts only if both scrapes saw it, because etcd notices the end of ours late.
     use.set_watchers(std::max<std::int64_t>(std::min(first->watchers, now.watchers), 0));
     use.set_requests(std::max<std::int64_t>({now.responses - first->responses - own,
+                                             now.renewals - first->renewals - own_renewals,
                                              std::min(first->keep_alives, now.keep_alives), 0}));
     // Each of our renewals during a scrape may explain one open stream, and so can hide a client's.
     if (use.watchers() == 0 && use.requests() == 0 && first->all_keep_alives > 0 &&
@@ -83,6 +94,8 @@ struct MemberSurvey : std::enable_shared_from_this<MemberSurvey> {
     const std::int64_t all_keep_alives = KeepAliveStreamsIn(metrics);
     return {.responses = ResponsesIn(metrics),
             .own_requests_ended = before_scrape.requests.ended,
+            .renewals = RenewalsIn(metrics),
+            .own_renewals_ended = before_scrape.keep_alives.ended,
             .watchers = watchers - (copied ? session.copier->watchers() : 0),
             .keep_alives = all_keep_alives - own_keep_alives,
             .all_keep_alives = all_keep_alives};

@@ -197,8 +197,26 @@ def direct_use_of_etcd_stops_a_cutover(program):
         error = cluster.coppicectl().fails(cluster.endpoints("voter"), "attach", "cutover", "--yes")
         assert figures in error and "add --force" in error and not alarms(direct), error
 
+    def sees_rare_renewals(lease):
+        """Each renewal has a stream of its own, and Coppice's calls for reads are in flight during both scrapes."""
+        def read(survey):
+            while not survey.done():
+                cluster.client("v1").get(b"k")
+
+        with concurrent.futures.ThreadPoolExecutor(5) as pool:
+            survey = pool.submit(use)
+            for _ in range(4):
+                pool.submit(read, survey)
+            while concurrent.futures.wait([survey], timeout=1.2).not_done:
+                with contextlib.closing(direct.stream("LeaseKeepAlive", ID=lease)) as renewal:
+                    assert renewal.next()
+            return survey.result()[2]
+
     with rig.source(program) as etcd, rig.attached_to(etcd) as cluster:
         direct = etcd.client("v1")
+        if program:  # A stall of this test can leave one survey without a renewal.
+            seen = [sees_rare_renewals(direct.lease()) for _ in range(4)]
+            assert seen.count(None) <= 1, f"Coppice's reads hide a lock's holder: {seen}"
         with busy_clients(cluster, cluster.client("p1").lease(ttl_s=SHORT_TTL_S)):
             expect(use()[1:], (None, None), "Coppice's own use")
         with contextlib.closing(direct.stream("LeaseKeepAlive", ID=direct.lease())) as renewals:
