@@ -40,7 +40,7 @@ voters:
   confirmReplicas: 0
   # Lets one upgrade restart the voters although some are not ready. The refused upgrade prints the value.
   forceRestart: ""
-  # What a voter with an empty volume does: found a new cluster, join the running one, or wait for a backup to restore.
+  # What a voter with an empty volume does: create a new cluster, join the running one, or wait for a backup to restore.
   # After an upgrade that finds all voters ready, `new` acts as `join`, unless the cluster is attached.
   bootstrap: new
   # A voter that has lost its volume replaces its member by itself, unless it is the only one or `bootstrap` is restore.
