@@ -253,7 +253,7 @@ bool Applier::TryFirst(Time now, const Log& log, std::vector<Applied>& applied) 
   }
   turns_.loop().Doing({"applying entries", batch.bytes});
   mvcc::ApplyInput input = InputOf(batch.left(), log);
-  if (state::ChangesRules(*input.entries.front()) && ApplyRulesBeside(input)) return false;
+  if (state::ChangesRules(*input.entries.front()) && ApplyRulesBeside(input, log)) return false;
   ApplyStage::Result result = stage_.ApplyShort(input);
   if (!result.out.store.too_long) return Took(now, result.status, result.out, applied);
   if (input.entries.size() > 1) input.entries = BeforeBarrier(input.entries);
@@ -312,12 +312,13 @@ Index Applier::LastRulesChange() const {
 // `input` is one change to the rules. Returns false if it needs no disk access first.
 //
 // A flush holds up the entries that follow, so it is not done for the periodic ticks, nor for each
-// change of a backlog, nor on a slow or full disk. One write of the floor covers those, and the
-// store is flushed afterwards.
-bool Applier::ApplyRulesBeside(mvcc::ApplyInput input) {
+// change of a backlog, nor on a slow or full disk, nor where a restart finds the entry in the log.
+// One write of the floor covers those, and the store is flushed afterwards.
+bool Applier::ApplyRulesBeside(mvcc::ApplyInput input, const Log& log) {
   const Entry& entry = *input.entries.front();
   const Index last = LastRulesChange();
-  input.flush_rules = entry.index() == last && last != unflushable_ && !IsSessionTick(entry);
+  input.flush_rules = log.first_index() == Index(0) && entry.index() == last &&
+                      last != unflushable_ && !IsSessionTick(entry);
   const bool raises = !input.flush_rules && options_.floor != nullptr && entry.index() > floor_;
   if (!input.flush_rules && !raises) return false;
   HandOver({input, /*is_long=*/true, raises ? last : Index(0)});

@@ -122,7 +122,7 @@ class Applier {
   void FillPipeline(const Log& log);
   mvcc::ApplyInput InputOf(std::span<const EntryPtr> entries, const Log& log) const;
   Index LastRulesChange() const;
-  bool ApplyRulesBeside(mvcc::ApplyInput input);
+  bool ApplyRulesBeside(mvcc::ApplyInput input, const Log& log);
   void HandOver(const ApplyStage::Slice& slice);
   bool Took(Time now, const Status& status, state::Machine::Output& out,
             std::vector<Applied>& applied);

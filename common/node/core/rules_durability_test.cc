@@ -84,7 +84,9 @@ TEST(RulesFloor, IsVoidIfEvenOverwritingNeedsSpace) {
 class RulesDurabilityTest : protected FloorDirectory, public ReplicaCoreTest {
  protected:
   explicit RulesDurabilityTest(bool first_start = true)
-      : FloorDirectory(first_start), ReplicaCoreTest(64U << 20, 1U << 20, &floor) {}
+      : FloorDirectory(first_start), ReplicaCoreTest(64U << 20, 1U << 20, &floor) {
+    log_.keeps_entries = false;
+  }
 
   void CommitChanges(const std::vector<auth::Change>& changes) {
     for (const auth::Change& change : changes) {
@@ -122,6 +124,16 @@ TEST_F(RulesDurabilityTest, AChangeIsFlushedByTheWorkerBeforeAViewHasIt) {
   Work();
   EXPECT_EQ(RulesIndexOf(*store_), Index(1));
   EXPECT_EQ(RulesIndexAfterCrash(), Index(1));
+}
+
+TEST_F(RulesDurabilityTest, ANodeWithALogRaisesTheFloorInsteadOfFlushing) {
+  log_.keeps_entries = true;
+  CommitChanges({auth::AddUser("alice")});
+  EXPECT_EQ(RulesIndexOf(*store_), Index(0));
+  Work();
+  EXPECT_EQ(RulesIndexOf(*store_), Index(1));
+  EXPECT_EQ(FloorOfNextStart(), Index(1));
+  EXPECT_EQ(RulesIndexAfterCrash(), Index(0));
 }
 
 TEST_F(RulesDurabilityTest, AChangeThatCannotBeWrittenIsNotEnforcedUntilItCan) {

@@ -91,7 +91,7 @@ struct TestLog final : Log {
     EXPECT_EQ(out.applied, done.back()->index());
     for (const EntryPtr& entry : done) applied.push_back(entry->index().value());
   }
-  Index first_index() const override { return Index(1); }
+  Index first_index() const override { return Index(keeps_entries ? 1 : 0); }
   StatusOr<std::vector<EntryPtr>> Read(Index from, Index to, std::size_t bytes_max) const override {
     ++reads;
     if (!failure.ok()) return failure;
@@ -116,6 +116,7 @@ struct TestLog final : Log {
   std::vector<replica::ReadGate::Input> answers;
   std::vector<std::uint64_t> rounds;
   std::vector<std::uint64_t> applied;
+  bool keeps_entries = true;  // false: like a learner
   Status failure;
   mutable int reads = 0;
   int steps = 0;
