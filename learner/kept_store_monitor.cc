@@ -33,10 +33,6 @@ KeptStoreMonitor::KeptStoreMonitor(const KeptStores& stores, node::StoreTier& ti
   tier.SetReadinessCheck([this] { return published().shortage; });
 }
 
-KeptStoreMonitor::~KeptStoreMonitor() {
-  if (timer_ != 0) loop_.Cancel(timer_);
-}
-
 bool KeptStoreMonitor::HasKeys() const {
   const mvcc::Store& store = tier_.core().store();
   return store.KeyCount() > 0 || store.HistoryBytes() > 0;
@@ -70,9 +66,8 @@ std::uint64_t KeptStoreMonitor::FreeBytes() const {
 
 void KeptStoreMonitor::Schedule() {
   const Published now = published();
-  if (timer_ != 0 || (now.paths.empty() && now.shortage.empty())) return;
-  timer_ = loop_.RunAt(loop_.now() + kSecond, [this] {
-    timer_ = 0;
+  if (timer_.pending() || (now.paths.empty() && now.shortage.empty())) return;
+  timer_.At(loop_.now() + kSecond, [this] {
     CheckSpace();
     worker().Run([this] { ListStores(); }, [this] { Schedule(); });
   });

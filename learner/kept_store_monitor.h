@@ -8,6 +8,7 @@
 #include <string_view>
 #include <vector>
 
+#include "common/io/timer.h"
 #include "common/node/store_tier.h"
 #include "learner/kept_stores.h"
 
@@ -23,9 +24,6 @@ class KeptStoreMonitor {
   // was any.
   KeptStoreMonitor(const KeptStores& stores, node::StoreTier& tier, bool may_delete,
                    std::function<bool()> release_space);
-  ~KeptStoreMonitor();
-  KeptStoreMonitor(const KeptStoreMonitor&) = delete;
-  KeptStoreMonitor& operator=(const KeptStoreMonitor&) = delete;
 
   void Start() { Schedule(); }
   // Whether the learner can switch to a new store now. If not, it is unready while the calls are
@@ -55,7 +53,7 @@ class KeptStoreMonitor {
   io::Loop& loop_;
   const bool may_delete_;
   const std::function<bool()> release_space_;
-  io::Loop::TimerId timer_ = 0;
+  io::Timer timer_{loop_};
   Time switch_wanted_until_ = 0;
   int disks_full_ = 0;           // as in StateFetcher::Counts, at the last check
   bool snapshot_stuck_ = false;  // the snapshot that is needed did not fit

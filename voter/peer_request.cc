@@ -21,13 +21,10 @@ PeerRequest::PeerRequest(io::Loop& loop, io::Transport& transport, const PeerAdd
 PeerRequest::~PeerRequest() {
   over_ = true;  // what the backend leaves unanswered is no answer
   backend_.reset();
-  if (timer_ != 0) loop_.Cancel(timer_);
 }
 
 void PeerRequest::Tell(Time at) {
-  if (timer_ != 0) loop_.Cancel(timer_);
-  timer_ = loop_.RunAt(at, [this] {
-    timer_ = 0;
+  timer_.At(at, [this] {
     over_ = true;
     const Done done = std::move(done_);
     const Status status = std::move(status_);

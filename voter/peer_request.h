@@ -9,6 +9,7 @@
 #include "common/api/node.h"
 #include "common/api/own_request.h"
 #include "common/base/rng.h"
+#include "common/io/timer.h"
 #include "common/links/backend.h"
 #include "voter/membership/cluster.h"
 
@@ -50,7 +51,7 @@ class PeerRequest final : private api::Node,
   Status status_;
   std::string response_;
   bool over_ = false;  // what Done is told is known
-  io::Loop::TimerId timer_ = 0;
+  io::Timer timer_{loop_};
   std::optional<links::Backend> backend_;
 };
 

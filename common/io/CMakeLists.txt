@@ -64,6 +64,7 @@ coppice_test(io_test
     stream_test.cc
     thread_cpu_test.cc
     ticker_test.cc
+    timer_test.cc
     watchdog_test.cc
     net/connector_test.cc
     testing/memory_transport_test.cc

@@ -20,18 +20,13 @@ ClusterFinder::ClusterFinder(io::Loop& loop, io::Transport& transport,
       callbacks_(std::move(callbacks)),
       upstreams_(std::move(upstreams)) {}
 
-ClusterFinder::~ClusterFinder() {
-  if (timer_ != 0) loop_.Cancel(timer_);
-  if (look_timer_ != 0) loop_.Cancel(look_timer_);
-}
-
 void ClusterFinder::Start() {
   Ask();
   if (callbacks_.look_again) LookAgain();
 }
 
 void ClusterFinder::Ask() {
-  if (timer_ != 0) loop_.Cancel(std::exchange(timer_, 0));
+  timer_.Cancel();
   decide_by_ = kNever;
   std::vector<Survey::Place> places;
   places.reserve(upstreams_.size());
@@ -41,7 +36,7 @@ void ClusterFinder::Ask() {
 }
 
 void ClusterFinder::LookAgain() {
-  look_timer_ = loop_.RunAt(loop_.now() + kLookAgainEvery, [this] { LookAgain(); });
+  look_timer_.At(loop_.now() + kLookAgainEvery, [this] { LookAgain(); });
   std::vector<api::Url> upstreams = callbacks_.look_again();
   if (upstreams.empty()) return;
   upstreams_ = std::move(upstreams);
@@ -52,20 +47,12 @@ void ClusterFinder::LookAgain() {
 void ClusterFinder::OnProgress() {
   has_answer_ = true;
   decide_by_ = std::min(decide_by_, loop_.now() + kWaitForSilent);
-  At(loop_.now(), &ClusterFinder::Decide);
+  timer_.At(loop_.now(), [this] { Decide(); });
 }
 
 void ClusterFinder::OnUnreachable(const PeerAddress& address, const Status& reason) {
   if (std::exchange(failures_[address], reason.code()) == reason.code()) return;
   if (callbacks_.unreachable) callbacks_.unreachable(address, reason);
-}
-
-void ClusterFinder::At(Time time, void (ClusterFinder::*step)()) {
-  if (timer_ != 0) loop_.Cancel(timer_);
-  timer_ = loop_.RunAt(time, [this, step] {
-    timer_ = 0;
-    (this->*step)();
-  });
 }
 
 void ClusterFinder::Decide() {
@@ -83,14 +70,14 @@ void ClusterFinder::Decide() {
                          return node.has_leader && node.cluster_id == choice.next.cluster_id;
                        });
   if (!settled && !survey_->complete() && now < decide_by_) {
-    return At(decide_by_, &ClusterFinder::Decide);
+    return timer_.At(decide_by_, [this] { Decide(); });
   }
   survey_.reset();
   if (follows) {
-    if (look_timer_ != 0) loop_.Cancel(std::exchange(look_timer_, 0));
+    look_timer_.Cancel();
     return callbacks_.found(choice.next);
   }
-  At(now + kPauseWhileUndecided, &ClusterFinder::Ask);
+  timer_.At(now + kPauseWhileUndecided, [this] { Ask(); });
   if (choice.advice.empty() || choice.advice == advice_) return;
   advice_ = choice.advice;
   advice_since_ = now;

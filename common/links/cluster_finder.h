@@ -7,6 +7,7 @@
 #include <vector>
 
 #include "common/api/urls.h"
+#include "common/io/timer.h"
 #include "common/links/cluster_choice.h"
 #include "common/links/survey.h"
 
@@ -32,7 +33,6 @@ class ClusterFinder final : private Survey::Observer {
   // `transport` is as for Survey, and outlives the finder.
   ClusterFinder(io::Loop& loop, io::Transport& transport, std::vector<api::Url> upstreams,
                 Callbacks callbacks);
-  ~ClusterFinder() override;
   void Start();
 
   bool has_answer() const { return has_answer_; }
@@ -41,7 +41,6 @@ class ClusterFinder final : private Survey::Observer {
  private:
   void OnProgress() override;
   void OnUnreachable(const PeerAddress& address, const Status& reason) override;
-  void At(Time time, void (ClusterFinder::*step)());
   void Ask();
   void LookAgain();
   void Decide();
@@ -56,8 +55,8 @@ class ClusterFinder final : private Survey::Observer {
   std::string advice_;
   Time advice_since_ = kNever;
   std::map<PeerAddress, StatusCode> failures_;
-  io::Loop::TimerId timer_ = 0;
-  io::Loop::TimerId look_timer_ = 0;
+  io::Timer timer_{loop_};
+  io::Timer look_timer_{loop_};
 };
 
 }  // namespace coppice::links

@@ -7,6 +7,7 @@
 #include <utility>
 
 #include "common/base/mutant.h"
+#include "common/io/timer.h"
 
 namespace coppice::links {
 namespace {
@@ -23,7 +24,6 @@ class LineageTransport::Dialed final : public io::ConnectionHandler {
  public:
   Dialed(LineageTransport& transport, io::ConnectionHandler& handler, OnFailure on_failure)
       : transport_(transport), handler_(handler), on_failure_(std::move(on_failure)) {}
-  ~Dialed() override { CancelTimer(); }
 
   void RotateIfEndedEarly(Route route, std::size_t rotation) {
     route_ = std::move(route);
@@ -44,9 +44,7 @@ class LineageTransport::Dialed final : public io::ConnectionHandler {
     relays_ = !is_proxy() && has_replies &&
               (transport_.role_ == NodeRole::kLearner || peer.role == NodeRole::kVoter);
     if (!checks_) return Open(connection);
-    io::Loop& loop = transport_.loop_;
-    timer_ = loop.RunAt(loop.Refresh() + kLineageTimeout, [this, &connection] {
-      timer_ = 0;
+    timer_.At(transport_.loop_.Refresh() + kLineageTimeout, [this, &connection] {
       Refuse(connection, StatusCode::kUnavailable, "did not identify its history within 5 s");
     });
   }
@@ -76,13 +74,13 @@ class LineageTransport::Dialed final : public io::ConnectionHandler {
     }
     if (!open_) return Fail({reason});
     const auto self = transport_.handlers_.extract(this);
-    CancelTimer();
+    timer_.Cancel();
     handler_.OnClosed(connection, reason);
   }
 
   void Fail(const io::DialFailure& failure) {
     const auto self = transport_.handlers_.extract(this);
-    CancelTimer();
+    timer_.Cancel();
     on_failure_(failure);
   }
 
@@ -91,7 +89,7 @@ class LineageTransport::Dialed final : public io::ConnectionHandler {
 
   void Open(io::Connection& connection) {
     open_ = true;
-    CancelTimer();
+    timer_.Cancel();
     handler_.OnOpen(connection);
   }
 
@@ -129,10 +127,6 @@ class LineageTransport::Dialed final : public io::ConnectionHandler {
         MakeStatus(code, fmt::format("{} {:x} {}", NameOf(peer.role), peer.node_id, why)));
   }
 
-  void CancelTimer() {
-    if (timer_ != 0) transport_.loop_.Cancel(std::exchange(timer_, 0));
-  }
-
   LineageTransport& transport_;
   io::ConnectionHandler& handler_;
   const OnFailure on_failure_;
@@ -145,7 +139,7 @@ class LineageTransport::Dialed final : public io::ConnectionHandler {
   bool checks_ = false;
   bool relays_ = false;  // this node may pass the peer's replies on
   bool open_ = false;    // the handler has got OnOpen
-  io::Loop::TimerId timer_ = 0;
+  io::Timer timer_{transport_.loop_};
 };
 
 // Accepted stands in for a connection, to put the lineage ahead of what its handler sends.

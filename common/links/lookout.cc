@@ -11,14 +11,10 @@ Lookout::Lookout(io::Loop& loop, io::Transport& transport, const OwnLineage& own
                  const Options& options, Owner& owner)
     : loop_(loop), transport_(transport), own_(own), options_(options), owner_(owner) {}
 
-Lookout::~Lookout() {
-  if (timer_ != 0) loop_.Cancel(timer_);
-}
-
 void Lookout::Start(const Affiliation& affiliation) {
   standing_.affiliation = affiliation;
   started_at_ = loop_.now();
-  After(options_.every, &Lookout::Tick);
+  ScheduleTick();
 }
 
 Time Lookout::ServedAt() const {
@@ -29,24 +25,21 @@ bool Lookout::IsServed() const {
   return loop_.now() - ServedAt() < options_.patience;
 }
 
-void Lookout::After(Micros delay, void (Lookout::*step)()) {
-  timer_ = loop_.RunAt(loop_.now() + delay, [this, step] {
-    timer_ = 0;
-    (this->*step)();
-  });
+void Lookout::ScheduleTick() {
+  timer_.At(loop_.now() + options_.every, [this] { Tick(); });
 }
 
 void Lookout::Tick() {
   if (IsServed() && !standing_.affiliation.provisional) {
     advice_.clear();
-    return After(options_.every, &Lookout::Tick);
+    return ScheduleTick();
   }
   Survey::Observer& observer = *this;
   survey_.emplace(loop_, transport_, owner_.Places(), /*redial=*/false, observer);
 }
 
 void Lookout::OnProgress() {
-  if (survey_->complete()) After(0, &Lookout::Conclude);
+  if (survey_->complete()) timer_.At(loop_.now(), [this] { Conclude(); });
 }
 
 void Lookout::UpdateStanding() {
@@ -77,7 +70,7 @@ void Lookout::Conclude() {
   if (!choice.advice.empty() && std::exchange(advice_, choice.advice) != choice.advice) {
     COPPICE_LOG(kWarn, "{}", advice_);
   }
-  After(options_.every, &Lookout::Tick);
+  ScheduleTick();
 }
 
 }  // namespace coppice::links

@@ -5,6 +5,7 @@
 #include <vector>
 
 #include "common/base/time.h"
+#include "common/io/timer.h"
 #include "common/links/cluster_choice.h"
 #include "common/links/own_lineage.h"
 #include "common/links/survey.h"
@@ -41,7 +42,6 @@ class Lookout final : private Survey::Observer {
   // `transport` is as for Survey. All arguments outlive the lookout.
   Lookout(io::Loop& loop, io::Transport& transport, const OwnLineage& own, const Options& options,
           Owner& owner);
-  ~Lookout() override;
   void Start(const Affiliation& affiliation);
 
  private:
@@ -49,7 +49,7 @@ class Lookout final : private Survey::Observer {
   void OnUnreachable(const PeerAddress& /*address*/, const Status& /*reason*/) override {}
   Time ServedAt() const;
   bool IsServed() const;
-  void After(Micros delay, void (Lookout::*step)());
+  void ScheduleTick();
   void Tick();
   void UpdateStanding();
   void Conclude();
@@ -64,7 +64,7 @@ class Lookout final : private Survey::Observer {
   Time own_voter_seen_at_ = 0;
   std::optional<Survey> survey_;
   std::string advice_;  // the last that was logged
-  io::Loop::TimerId timer_ = 0;
+  io::Timer timer_{loop_};
 };
 
 }  // namespace coppice::links

@@ -419,7 +419,6 @@ RequestServer::RequestServer(io::Loop& loop, api::Node& node, WatchServer* watch
 
 RequestServer::~RequestServer() {
   *alive_ = false;
-  if (timer_ != 0) loop_.Cancel(timer_);
 }
 
 RequestServer::Peer* RequestServer::Find(std::uint64_t connection_id) {
@@ -619,9 +618,8 @@ bool RequestServer::SendPart(Peer& peer, Sending& sending) {
 
 // Looks at the answers that leave in parts, from time to time while there are any.
 void RequestServer::CutSlow() {
-  if (timer_ != 0) return;
-  timer_ = loop_.RunAt(loop_.now() + api::Pace::kInterval, [this] {
-    timer_ = 0;
+  if (timer_.pending()) return;
+  timer_.At(loop_.now() + api::Pace::kInterval, [this] {
     bool any = false;
     for (auto& [id, peer] : peers_) {
       for (auto it = peer->sending.begin(); it != peer->sending.end();) {

@@ -10,6 +10,7 @@
 #include "common/api/node.h"
 #include "common/base/account.h"
 #include "common/io/loop.h"
+#include "common/io/timer.h"
 #include "common/io/transport/envelope.h"
 #include "common/io/transport/transport.h"
 #include "common/links/registry_sender.h"
@@ -128,7 +129,7 @@ class RequestServer final : public io::ConnectionHandler {
   trace::Tracer* tracer_ = nullptr;
   const std::shared_ptr<Share> share_;
   std::unordered_map<std::uint64_t, std::unique_ptr<Peer>> peers_;
-  io::Loop::TimerId timer_ = 0;  // while an answer leaves in parts
+  io::Timer timer_{loop_};  // while an answer leaves in parts
   bool going_away_ = false;
   std::uint64_t status_tick_ = 0;  // the time of the last To::kDue, in kStatusTick
   std::uint64_t opened_ = 0;       // connections so far

@@ -10,6 +10,7 @@
 #include <utility>
 
 #include "common/io/net/connector.h"
+#include "common/io/timer.h"
 #include "common/links/link.h"
 #include "common/replica/replica_wire.h"
 
@@ -50,7 +51,6 @@ class Survey::Question final : private Link::Observer {
     Link::Observer& observer = *this;
     link_.emplace(survey.loop_, survey.transport_, std::move(options), observer, Rng(0)).Start();
   }
-  ~Question() override { CancelTimer(); }
 
   bool open() const { return link_.has_value(); }
   bool answered() const { return seen_.cluster_id != 0; }
@@ -68,10 +68,8 @@ class Survey::Question final : private Link::Observer {
     seen_.node = NodeId(hello.node_id);
     seen_.voter = hello.role == NodeRole::kVoter;
     seen_.lineage = {};
-    timer_ = survey_.loop_.RunAt(survey_.loop_.Refresh() + kNodeStatusTimeout, [this, &link] {
-      timer_ = 0;
-      link.Close(MakeStatus(StatusCode::kCancelled, "sent no status"));
-    });
+    timer_.At(survey_.loop_.Refresh() + kNodeStatusTimeout,
+              [this, &link] { link.Close(MakeStatus(StatusCode::kCancelled, "sent no status")); });
     survey_.observer_.OnProgress();
   }
 
@@ -91,7 +89,7 @@ class Survey::Question final : private Link::Observer {
   }
 
   void OnDown(Link& link, const Status& /*reason*/) override {
-    CancelTimer();
+    timer_.Cancel();
     if (!link.options().redial) End();
   }
 
@@ -102,13 +100,9 @@ class Survey::Question final : private Link::Observer {
   }
 
   void End() {
-    CancelTimer();
+    timer_.Cancel();
     link_.reset();
     survey_.observer_.OnProgress();
-  }
-
-  void CancelTimer() {
-    if (timer_ != 0) survey_.loop_.Cancel(std::exchange(timer_, 0));
   }
 
   Survey& survey_;
@@ -116,7 +110,7 @@ class Survey::Question final : private Link::Observer {
   io::DialFailure failure_;
   const std::function<void()> on_failed_;
   const Time asked_at_;
-  io::Loop::TimerId timer_ = 0;
+  io::Timer timer_{survey_.loop_};
   std::optional<Link> link_;
 };
 
@@ -127,9 +121,6 @@ class Survey::Inquiry {
     // A place with alternates is one node, which the dial finds at whichever address answers.
     if (place_.alternates.empty()) LookUp();
     if (lookup_ == nullptr) Ask({});
-  }
-  ~Inquiry() {
-    if (timer_ != 0) survey_.loop_.Cancel(timer_);
   }
 
   bool open() const {
@@ -171,8 +162,7 @@ class Survey::Inquiry {
     }
     if (!open()) return survey_.observer_.OnProgress();
     if (!survey_.redial_) return;
-    timer_ = survey_.loop_.RunAt(survey_.loop_.now() + Link::kStartupPauseMax, [this] {
-      timer_ = 0;
+    timer_.At(survey_.loop_.now() + Link::kStartupPauseMax, [this] {
       if (open()) LookUp();
     });
   }
@@ -198,7 +188,7 @@ class Survey::Inquiry {
   Survey& survey_;
   const Place place_;
   std::unique_ptr<io::Transport::Lookup> lookup_;
-  io::Loop::TimerId timer_ = 0;
+  io::Timer timer_{survey_.loop_};
   std::map<std::string, Question> questions_;  // by IP address; empty if nothing was looked up
 };
 

@@ -44,10 +44,6 @@ StoreMetrics::StoreMetrics(process::Host& host, ReplicaCore& core, const CatchUp
   AddConditionMetrics(registry);
 }
 
-StoreMetrics::~StoreMetrics() {
-  if (timer_ != 0) core_.turns().loop().Cancel(timer_);
-}
-
 void StoreMetrics::AddViewMetrics(metrics::Registry& registry) {
   using View = const mvcc::ReadView&;
   const auto add = [&](const char* name, const char* help, auto read) {
@@ -116,8 +112,7 @@ void StoreMetrics::AddConditionMetrics(metrics::Registry& registry) {
 }
 
 void StoreMetrics::Tick() {
-  io::Loop& loop = core_.turns().loop();
-  timer_ = loop.RunAt(loop.now() + kStoreSampleInterval, [this] { Tick(); });
+  timer_.At(core_.turns().loop().now() + kStoreSampleInterval, [this] { Tick(); });
   erased_through_ = std::max<Revision>(store_.upkeep().ErasedThrough(), 0);
   const StateFetcher::Counts& counts = catch_up_.fetcher().counts();
   fetching_ = catch_up_.busy() ? 1 : 0;

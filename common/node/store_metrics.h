@@ -6,6 +6,7 @@
 
 #include "common/base/metrics.h"
 #include "common/io/loop.h"
+#include "common/io/timer.h"
 #include "common/mvcc/store.h"
 #include "common/node/core/replica_core.h"
 #include "common/node/snapshot/catch_up.h"
@@ -22,9 +23,6 @@ class StoreMetrics {
  public:
   StoreMetrics(process::Host& host, ReplicaCore& core, const CatchUp& catch_up,
                metrics::Registry& registry);
-  ~StoreMetrics();
-  StoreMetrics(const StoreMetrics&) = delete;
-  StoreMetrics& operator=(const StoreMetrics&) = delete;
 
   void Start() { Tick(); }
 
@@ -40,7 +38,7 @@ class StoreMetrics {
   ReplicaCore& core_;
   mvcc::Store& store_;
   const CatchUp& catch_up_;
-  io::Loop::TimerId timer_ = 0;
+  io::Timer timer_{core_.turns().loop()};
   bool sampling_ = false;  // the worker is busy
 
   // Written by the core loop.

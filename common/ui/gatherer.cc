@@ -48,13 +48,8 @@ Gatherer::Gatherer(io::Loop& loop, io::Transport& transport, Sampler& sampler,
       roster_(std::move(roster)),
       applied_(std::move(applied)) {}
 
-Gatherer::~Gatherer() {
-  if (round_timer_ != 0) loop_.Cancel(round_timer_);
-  if (idle_timer_ != 0) loop_.Cancel(idle_timer_);
-}
-
 void Gatherer::Get(Done done) {
-  const bool open = round_timer_ != 0;
+  const bool open = round_timer_.pending();
   if (!open && last_ != nullptr && loop_.now() - round_at_ < kRoundInterval) return done(last_);
   waiting_.push_back(std::move(done));
   if (!open) BeginRound();
@@ -62,7 +57,7 @@ void Gatherer::Get(Done done) {
 
 void Gatherer::GetSummary(OnSummary done) {
   on_summary_ = std::move(done);
-  if (round_timer_ == 0) BeginRound();
+  if (!round_timer_.pending()) BeginRound();
 }
 
 // While this process did not run, its news grew old and its peers may have closed their
@@ -76,9 +71,9 @@ void Gatherer::NoticeStall() {
 
 void Gatherer::ScheduleTick() {
   due_ = loop_.now() + kPause;
-  idle_timer_ = loop_.RunAt(due_, [this] {
+  idle_timer_.At(due_, [this] {
     NoticeStall();
-    if (loop_.now() - round_at_ >= kIdleAfter && round_timer_ == 0) return Sleep();
+    if (loop_.now() - round_at_ >= kIdleAfter && !round_timer_.pending()) return Sleep();
     ScheduleTick();
   });
 }
@@ -89,8 +84,7 @@ void Gatherer::BeginRound() {
   if (std::exchange(stalled_, false)) peers_.clear();
   ++round_;
   if (now - std::exchange(round_at_, now) > kPause) report_.Resume(now);
-  round_timer_ = loop_.RunAt(now + kSecondAskAfter, [this] { AskAgain(); });
-  if (idle_timer_ != 0) loop_.Cancel(idle_timer_);
+  round_timer_.At(now + kSecondAskAfter, [this] { AskAgain(); });
   ScheduleTick();
   due_ = now + kRoundTimeout;
 
@@ -138,10 +132,7 @@ void Gatherer::AskAll(bool relays_only) {
 
 // A voter has the figures of a proxy only from the second time that it is asked for them.
 void Gatherer::AskAgain() {
-  round_timer_ = loop_.RunAt(round_at_ + kRoundTimeout, [this] {
-    round_timer_ = 0;
-    EndRound();
-  });
+  round_timer_.At(round_at_ + kRoundTimeout, [this] { EndRound(); });
   const auto is_proxy = [this](NodeId id) { return !peers_.contains(id); };
   if (std::any_of(awaited_.begin(), awaited_.end(), is_proxy)) AskAll(/*relays_only=*/true);
 }
@@ -252,7 +243,7 @@ void Gatherer::OnSample(Sample sample) {
 
 void Gatherer::StopAwaiting(NodeId node) {
   if (awaited_.erase(node) == 0 || !awaited_.empty()) return;
-  loop_.Cancel(std::exchange(round_timer_, 0));
+  round_timer_.Cancel();
   EndRound();
 }
 
@@ -289,7 +280,6 @@ Round Gatherer::MakeRound(NodeViews views, const NamespaceOverlaps& overlaps) co
 }
 
 void Gatherer::Sleep() {
-  idle_timer_ = 0;
   due_ = kNever;
   peers_.clear();
   report_ = {};

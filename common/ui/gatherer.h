@@ -11,6 +11,7 @@
 #include <vector>
 
 #include "common/io/loop.h"
+#include "common/io/timer.h"
 #include "common/io/transport/transport.h"
 #include "common/links/link.h"
 #include "common/ui/capacity.h"
@@ -53,9 +54,6 @@ class Gatherer final : private links::Link::Observer {
   // `applied` is for Report::SetApplied.
   Gatherer(io::Loop& loop, io::Transport& transport, Sampler& sampler,
            std::function<Roster()> roster, std::function<Index()> applied);
-  ~Gatherer() override;
-  Gatherer(const Gatherer&) = delete;
-  Gatherer& operator=(const Gatherer&) = delete;
 
   // Calls `done` within kRoundTimeout, perhaps at once. The caller limits how many calls wait.
   void Get(Done done);
@@ -111,8 +109,8 @@ class Gatherer final : private links::Link::Observer {
   std::set<NodeId> awaited_;
   std::vector<Done> waiting_;
   OnSummary on_summary_;
-  io::Loop::TimerId round_timer_ = 0;  // set while a round is open
-  io::Loop::TimerId idle_timer_ = 0;
+  io::Timer round_timer_{loop_};  // set while a round is open
+  io::Timer idle_timer_{loop_};
   Time due_ = kNever;     // when one of those timers runs at the latest
   bool stalled_ = false;  // since the last round began
 };

@@ -26,10 +26,6 @@ StopNotice::StopNotice(io::Loop& loop, io::Transport& transport, const Roster& r
   for (const auto& link : links_) link->Start();
 }
 
-StopNotice::~StopNotice() {
-  if (timer_ != 0) loop_.Cancel(timer_);
-}
-
 void StopNotice::OnUp(links::Link& /*link*/, io::Connection& connection) {
   FiguresRequest notice;
   notice.set_stopping(true);
@@ -45,9 +41,7 @@ void StopNotice::Settle(const links::Link& link) {
 }
 
 void StopNotice::FinishAfter(Micros delay) {
-  if (timer_ != 0) loop_.Cancel(timer_);
-  timer_ = loop_.RunAt(loop_.now() + delay, [this] {
-    timer_ = 0;
+  timer_.At(loop_.now() + delay, [this] {
     awaited_.clear();
     links_.clear();
     done_();

@@ -7,6 +7,7 @@
 #include <vector>
 
 #include "common/io/loop.h"
+#include "common/io/timer.h"
 #include "common/io/transport/transport.h"
 #include "common/links/link.h"
 #include "common/ui/report.h"
@@ -23,9 +24,6 @@ class StopNotice final : private links::Link::Observer {
   // Calls `done` on a later turn, once each voter has answered or failed, or after kTimeout.
   StopNotice(io::Loop& loop, io::Transport& transport, const Roster& roster,
              std::function<void()> done);
-  ~StopNotice() override;
-  StopNotice(const StopNotice&) = delete;
-  StopNotice& operator=(const StopNotice&) = delete;
 
  private:
   void OnUp(links::Link& link, io::Connection& connection) override;
@@ -40,7 +38,7 @@ class StopNotice final : private links::Link::Observer {
   const std::function<void()> done_;
   std::vector<std::unique_ptr<links::Link>> links_;
   std::set<std::uint64_t> awaited_;  // IDs of voters
-  io::Loop::TimerId timer_ = 0;
+  io::Timer timer_{loop_};
 };
 
 }  // namespace coppice::ui

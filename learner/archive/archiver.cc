@@ -59,7 +59,6 @@ Archiver::Archiver(const ArchiveOptions& options, std::string name, node::StoreT
 
 Archiver::~Archiver() {
   target_->Cancel();
-  if (timer_ != 0) loop_.Cancel(timer_);
 }
 
 void Archiver::AddGauges() {
@@ -168,7 +167,7 @@ void Archiver::Tick() {
   if (!base_writer_.busy() && !base_uploader_.busy()) BeginBaseOrPrune();
   Publish();
   const Time next = next_seal_ > now ? next_seal_ : now + options_.interval;
-  timer_ = loop_.RunAt(std::min(next, now + kSecond), [this] { Tick(); });
+  timer_.At(std::min(next, now + kSecond), [this] { Tick(); });
 }
 
 void Archiver::Publish() {

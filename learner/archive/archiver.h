@@ -8,6 +8,7 @@
 #include <string>
 #include <vector>
 
+#include "common/io/timer.h"
 #include "common/node/store_tier.h"
 #include "common/ui/figures.h"
 #include "learner/archive/auditor.h"
@@ -100,7 +101,7 @@ class Archiver {
   Time next_prune_log_ = 0;
   Time sealed_at_ = 0;
   Time next_seal_ = 0;
-  io::Loop::TimerId timer_ = 0;
+  io::Timer timer_{loop_};
 
   // A base must not delay the log, so each has its own uploader.
   Uploader log_uploader_{tier_.runtime(), target_, errors_};

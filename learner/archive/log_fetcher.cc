@@ -28,10 +28,6 @@ LogFetcher::LogFetcher(node::StoreTier& tier, const Wanted& wanted, Done done)
   }
 }
 
-LogFetcher::~LogFetcher() {
-  if (timer_ != 0) loop_.Cancel(timer_);
-}
-
 void LogFetcher::Dial(const std::string& address) {
   const auto url = api::ParseUrl("upstream", address);
   if (!url.ok() || links_.contains(address)) return;
@@ -120,9 +116,7 @@ void LogFetcher::End(const Status& status) {
 }
 
 void LogFetcher::EndAt(Time time, const Status& status) {
-  if (timer_ != 0) loop_.Cancel(timer_);
-  timer_ = loop_.RunAt(time, [this, status] {
-    timer_ = 0;
+  timer_.At(time, [this, status] {
     ended_ = true;
     const Done done = std::move(done_);
     status.ok() ? done(std::move(entries_)) : done(status);

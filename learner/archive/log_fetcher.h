@@ -7,6 +7,7 @@
 #include <string>
 #include <vector>
 
+#include "common/io/timer.h"
 #include "common/links/link.h"
 #include "common/node/store_tier.h"
 #include "common/replica/lineage.h"
@@ -30,9 +31,6 @@ class LogFetcher final : private links::Link::Observer {
 
   // `tier` has started, and outlives it. Calls `done` once, unless it is destroyed first.
   LogFetcher(node::StoreTier& tier, const Wanted& wanted, Done done);
-  ~LogFetcher() override;
-  LogFetcher(const LogFetcher&) = delete;
-  LogFetcher& operator=(const LogFetcher&) = delete;
 
  private:
   void OnUp(links::Link& /*link*/, io::Connection& /*connection*/) override {}
@@ -57,7 +55,7 @@ class LogFetcher final : private links::Link::Observer {
   std::vector<EntryPtr> entries_;
   std::size_t bytes_ = 0;
   bool ended_ = false;
-  io::Loop::TimerId timer_ = 0;  // calls `done_`
+  io::Timer timer_{loop_};  // calls `done_`
 };
 
 }  // namespace coppice::learner

@@ -47,14 +47,13 @@ Status Uploader::RunLast(Job job, Micros wait) {
 }
 
 void Uploader::Abandon() {
-  if (timer_ != 0) loop_.Cancel(std::exchange(timer_, 0));
+  timer_.Cancel();
   job_ = nullptr;
   done_ = nullptr;
   abandoned_ = running_;
 }
 
 void Uploader::Try() {
-  timer_ = 0;
   running_ = true;
   const auto status = std::make_shared<Status>();
   worker_->Run([job = job_, target = target_, status] { *status = job(*target); },
@@ -77,7 +76,7 @@ void Uploader::Finished(const Status& status) {
     next_log_ = loop_.now() + kUploadLogInterval;
     COPPICE_LOG(kWarn, "cannot write to the archive, and will retry: {}", MessageOf(status));
   }
-  timer_ = loop_.RunAt(loop_.now() + backoff_.Next(rng_), [this] { Try(); });
+  timer_.At(loop_.now() + backoff_.Next(rng_), [this] { Try(); });
 }
 
 }  // namespace coppice::learner

@@ -9,6 +9,7 @@
 #include "common/base/backoff.h"
 #include "common/base/metrics.h"
 #include "common/base/rng.h"
+#include "common/io/timer.h"
 #include "common/process/runtime.h"
 
 namespace coppice::learner {
@@ -54,7 +55,7 @@ class Uploader {
   bool abandoned_ = false;  // that one
   Backoff backoff_{100 * kMillisecond, 10 * kSecond};
   Time next_log_ = 0;
-  io::Loop::TimerId timer_ = 0;
+  io::Timer timer_{loop_};
   const std::unique_ptr<process::Host::Worker> worker_;
 };
 

@@ -125,7 +125,7 @@ Admission::~Admission() {
 void Admission::Start(Done done) {
   done_ = std::move(done);
   for (const auto& asking : asking_) asking->Dial();
-  timer_ = loop_.RunAt(loop_.now() + kPatience, [this] { SayWhoIsMissing(); });
+  timer_.At(loop_.now() + kPatience, [this] { SayWhoIsMissing(); });
 }
 
 io::ConnectionHandler* Admission::Accept(const io::Hello& peer) {
@@ -164,7 +164,7 @@ void Admission::Abandon() {
 
 void Admission::Stop() {
   for (const auto& asking : asking_) asking->Stop();
-  if (timer_ != 0) loop_.Cancel(std::exchange(timer_, 0));
+  timer_.Cancel();
 }
 
 void Admission::ExpectReplacements(std::function<void()> on_stranger) {
@@ -190,7 +190,7 @@ void Admission::SayWhoIsMissing() {
   COPPICE_LOG(kWarn,
               "this voter's first start waits until {} more of the other voters have answered: {}",
               wanted_ - count, names);
-  timer_ = loop_.RunAt(loop_.now() + kSayAgain, [this] { SayWhoIsMissing(); });
+  timer_.At(loop_.now() + kSayAgain, [this] { SayWhoIsMissing(); });
   overdue_ = true;
   ReportStranger();
 }

@@ -9,6 +9,7 @@
 
 #include "common/base/rng.h"
 #include "common/io/loop.h"
+#include "common/io/timer.h"
 #include "common/io/transport/transport.h"
 #include "voter/membership/cluster.h"
 #include "voter/membership/directories.h"
@@ -68,7 +69,7 @@ class Admission {
   std::unique_ptr<Answering> answering_;
   std::unique_ptr<Waiting> waiting_;
   std::vector<NodeId> others_;
-  io::Loop::TimerId timer_ = 0;
+  io::Timer timer_{loop_};
 };
 
 }  // namespace coppice::voter

@@ -62,10 +62,6 @@ Joining::Joining(io::Loop& loop, io::Transport& transport, std::vector<api::Url>
       start_(std::move(start)),
       rng_(rng) {}
 
-Joining::~Joining() {
-  if (timer_ != 0) loop_.Cancel(timer_);
-}
-
 void Joining::Start(Done done, BeforeReplace before_replace) {
   done_ = std::move(done);
   before_replace_ = std::move(before_replace);
@@ -140,10 +136,7 @@ void Joining::TryAnother(api::Method method, const Status& reason) {
   if (logged_.insert(why).second) COPPICE_LOG(kWarn, "{}", why);
   ++asked_;
   const Micros pause = method == api::Method::kMemberReplace ? kReplacePause : kPause;
-  timer_ = loop_.RunAt(loop_.now() + pause, [this] {
-    timer_ = 0;
-    Ask(api::Method::kMemberStart);
-  });
+  timer_.At(loop_.now() + pause, [this] { Ask(api::Method::kMemberStart); });
 }
 
 }  // namespace coppice::voter

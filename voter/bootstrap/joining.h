@@ -11,6 +11,7 @@
 #include "common/api/urls.h"
 #include "common/base/rng.h"
 #include "common/io/loop.h"
+#include "common/io/timer.h"
 #include "common/io/transport/transport.h"
 #include "common/process/data_dir/initial_cluster.h"
 #include "common/process/data_dir/joined_file.h"
@@ -34,7 +35,6 @@ class Joining {
   // `others`: peer addresses to ask. The transport outlives it.
   Joining(io::Loop& loop, io::Transport& transport, std::vector<api::Url> others,
           replica::MemberStart start, Rng rng);
-  ~Joining();
   // If no member has this voter's URLs as they are spelled, it looks for one whose URLs resolve to
   // the same addresses. `look_up` may block the loop.
   void ResolveHostsWith(process::HostLookup look_up) { look_up_ = std::move(look_up); }
@@ -63,7 +63,7 @@ class Joining {
   std::unique_ptr<PeerRequest> asking_;
   std::set<std::string> logged_;  // reasons for waiting, which are repeated after forget_at_
   Time forget_at_ = 0;
-  io::Loop::TimerId timer_ = 0;
+  io::Timer timer_{loop_};
 };
 
 }  // namespace coppice::voter

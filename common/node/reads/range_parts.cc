@@ -31,8 +31,7 @@ RangeParts::RangeParts(io::Loop& loop, SideWork& side, Answer answer, const Tuni
     : loop_(loop), side_(side), answer_(std::move(answer)), part_bytes_(tuning.read_part_bytes) {
   step_->parts = this;
   step_->cursor = std::move(answer_.cursor);
-  timer_ = loop_.RunAt(loop_.now() + tuning.view_kept, [this] {
-    timer_ = 0;
+  timer_.At(loop_.now() + tuning.view_kept, [this] {
     let_go_ = true;
     LetGo();
   });
@@ -40,7 +39,6 @@ RangeParts::RangeParts(io::Loop& loop, SideWork& side, Answer answer, const Tuni
 
 RangeParts::~RangeParts() {
   step_->parts = nullptr;
-  if (timer_ != 0) loop_.Cancel(timer_);
 }
 
 void RangeParts::LetGo() {

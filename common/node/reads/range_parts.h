@@ -7,6 +7,7 @@
 #include "common/api/part_source.h"
 #include "common/io/activity.h"
 #include "common/io/loop.h"
+#include "common/io/timer.h"
 #include "common/mvcc/store.h"
 #include "common/node/requests/long_read.h"
 #include "common/node/requests/side_work.h"
@@ -61,7 +62,7 @@ class RangeParts final : public api::PartSource {
   bool making_ = false;  // a step, beside the loop
   bool made_ = false;    // ...and it was not taken
   bool let_go_ = false;  // as soon as no step is being made
-  io::Loop::TimerId timer_ = 0;
+  io::Timer timer_{loop_};
 };
 
 }  // namespace coppice::node

@@ -31,13 +31,9 @@ LeaderForwarder::LeaderForwarder(io::Loop& loop, io::Transport& transport, Rng r
                                  std::function<void(Time)> on_down)
     : loop_(loop), transport_(transport), rng_(rng), on_down_(std::move(on_down)) {}
 
-LeaderForwarder::~LeaderForwarder() {
-  if (timer_ != 0) loop_.Cancel(timer_);
-}
-
 void LeaderForwarder::ToLeader(const api::Request& request, std::unique_ptr<api::Replier> replier) {
   if (backend_ == nullptr) Connect();
-  if (timer_ == 0) Tick();
+  if (!timer_.pending()) Tick();
   asked_at_ = loop_.now();
   if (links::Backend* route = RouteFor(request.hops))
     return route->Send(request, std::move(replier));
@@ -50,7 +46,7 @@ void LeaderForwarder::ToLeader(const api::Request& request, std::unique_ptr<api:
 
 bool LeaderForwarder::FindDetour(std::uint8_t hops) {
   asked_at_ = loop_.now();
-  if (timer_ == 0) TickAt(loop_.now());
+  if (!timer_.pending()) TickAt(loop_.now());
   return MayDetour(hops);
 }
 
@@ -234,12 +230,8 @@ bool LeaderForwarder::Expire(Time now) {
 }
 
 void LeaderForwarder::TickAt(Time when) {
-  if (timer_ != 0) loop_.Cancel(timer_);
   tick_at_ = when;
-  timer_ = loop_.RunAt(when, [this] {
-    timer_ = 0;
-    Tick();
-  });
+  timer_.At(when, [this] { Tick(); });
 }
 
 }  // namespace coppice::node

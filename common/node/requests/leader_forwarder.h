@@ -8,6 +8,7 @@
 
 #include "common/api/urls.h"
 #include "common/base/rng.h"
+#include "common/io/timer.h"
 #include "common/io/transport/transport.h"
 #include "common/links/backend.h"
 #include "common/node/requests/detour.h"
@@ -28,7 +29,6 @@ class LeaderForwarder final : public Forwarder, public links::Backend::Observer 
   // `on_down` is told since when the connection to the leader is down, and kNever when that ends.
   LeaderForwarder(io::Loop& loop, io::Transport& transport, Rng rng,
                   std::function<void(Time)> on_down);
-  ~LeaderForwarder() override;
 
   void ToLeader(const api::Request& request, std::unique_ptr<api::Replier> replier) override;
   bool FindDetour(std::uint8_t hops) override;
@@ -84,7 +84,7 @@ class LeaderForwarder final : public Forwarder, public links::Backend::Observer 
   Time unreached_since_ = kNever;
   std::vector<Retired> retired_;
   ParkedRequests<links::Unanswered> waiting_;
-  io::Loop::TimerId timer_ = 0;
+  io::Timer timer_{loop_};
   Time tick_at_ = 0;
 };
 

@@ -16,7 +16,6 @@ SideWork::SideWork(io::Loop& loop, std::unique_ptr<process::Host::Worker> worker
     : loop_(loop), worker_(std::move(worker)) {}
 
 SideWork::~SideWork() {
-  if (timer_ != 0) loop_.Cancel(timer_);
   for (const auto& job : *jobs_) job->Cancel();
   worker_ = nullptr;
   // What the worker was given may live on for as long as its loop.
@@ -66,9 +65,8 @@ void SideWork::Ended() {
 }
 
 void SideWork::Watch() {
-  if (timer_ != 0) return;
-  timer_ = loop_.RunAt(loop_.now() + kWatchInterval, [this] {
-    timer_ = 0;
+  if (timer_.pending()) return;
+  timer_.At(loop_.now() + kWatchInterval, [this] {
     for (const auto& job : *jobs_) {
       if (!job->IsAwaited()) job->Cancel();
     }

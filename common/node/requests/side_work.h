@@ -9,6 +9,7 @@
 #include "common/io/activity.h"
 #include "common/io/fair_queue.h"
 #include "common/io/loop.h"
+#include "common/io/timer.h"
 #include "common/process/host.h"
 
 namespace coppice::node {
@@ -58,7 +59,7 @@ class SideWork {
   bool working_ = false;
   Time counted_at_ = 0;
   Micros busy_time_ = 0;
-  io::Loop::TimerId timer_ = 0;
+  io::Timer timer_{loop_};
 };
 
 }  // namespace coppice::node

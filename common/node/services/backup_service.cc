@@ -8,6 +8,7 @@
 
 #include "common/api/errors.h"
 #include "common/backup/etcd_file.h"
+#include "common/io/timer.h"
 #include "common/mvcc/rows.h"
 #include "common/node/services/response.h"
 
@@ -85,14 +86,11 @@ class BackupService::Parts final : public api::PartSource {
     piece_->parts = this;
     AwaitClient();
   }
-  ~Parts() override {
-    piece_->parts = nullptr;
-    if (give_up_ != 0) loop_.Cancel(give_up_);
-  }
+  ~Parts() override { piece_->parts = nullptr; }
 
   Next Take(std::string& out) override {
     if (making_) return Next::kWait;
-    if (give_up_ != 0) loop_.Cancel(std::exchange(give_up_, 0));
+    give_up_.Cancel();
     if (backup_ != nullptr && KeepsReplacedStore()) GiveUp(StoreReplaced());
     if (backup_ == nullptr) return Next::kLost;
     if (!std::exchange(made_, false)) {
@@ -124,10 +122,7 @@ class BackupService::Parts final : public api::PartSource {
     side_.Add(std::make_unique<Making>(backup_, piece_), client_, kSteps);
   }
   void AwaitClient() {
-    give_up_ = loop_.RunAt(loop_.now() + kUnreadMax, [this] {
-      give_up_ = 0;
-      GiveUp(Unread());
-    });
+    give_up_.At(loop_.now() + kUnreadMax, [this] { GiveUp(Unread()); });
   }
   void GiveUp(const Status& reason) {
     backup_ = nullptr;
@@ -149,7 +144,7 @@ class BackupService::Parts final : public api::PartSource {
   std::function<void()> ready_;
   bool making_ = false;
   bool made_ = false;
-  io::Loop::TimerId give_up_ = 0;
+  io::Timer give_up_{loop_};
   Time replaced_at_ = kNever;  // when Take first saw that
 };
 

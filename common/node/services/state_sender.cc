@@ -54,10 +54,6 @@ StateSender::StateSender(io::Loop& loop, process::Host* host, StateAccess& state
     worker_ = host->MakeWorker(loop, "sender", process::Host::Urgency::kOneWaits);
 }
 
-StateSender::~StateSender() {
-  if (timer_ != 0) loop_.Cancel(timer_);
-}
-
 void StateSender::Register(MethodTable& table) {
   table.Add<&StateSender::Send>(api::Method::kState, *this);
 }
@@ -101,7 +97,7 @@ void StateSender::Begin(std::uint64_t fetcher, StateQuestion question,
   pinned_[last_] = {std::make_shared<SnapshotReader>(engine, options), engine.get(), fetcher,
                     loop_.now()};
   pinned_[last_].files = options.files;
-  if (timer_ == 0) DropUnused();
+  if (!timer_.pending()) DropUnused();
   if (!options.files) return Read(question, std::move(replier));
   // A checkpoint needs a flush, during which the fetcher would turn to worse sources. An empty part
   // wins its race first.
@@ -182,9 +178,8 @@ void StateSender::DropUnused() {
       CheckSpace((pin++)->first);
     }
   }
-  timer_ = 0;
   if (pinned_.empty()) return;
-  timer_ = loop_.RunAt(loop_.now() + kReplacedKept / 2, [this] { DropUnused(); });
+  timer_.At(loop_.now() + kReplacedKept / 2, [this] { DropUnused(); });
 }
 
 void StateSender::CheckSpace(std::uint64_t id) {

@@ -8,6 +8,7 @@
 
 #include "common/api/node.h"
 #include "common/io/loop.h"
+#include "common/io/timer.h"
 #include "common/node/requests/state_access.h"
 #include "common/node/services/method_table.h"
 #include "common/node/snapshot/snapshot_reader.h"
@@ -22,7 +23,6 @@ class StateSender {
  public:
   // `part_bytes`: of the state, in each answer. `host` may be null if no request ever comes.
   StateSender(io::Loop& loop, process::Host* host, StateAccess& state, std::size_t part_bytes);
-  ~StateSender();
   void Register(MethodTable& table);
   // Snapshots that were read to their end for another node. Any thread.
   std::uint64_t sent() const { return sent_.load(); }
@@ -59,7 +59,7 @@ class StateSender {
   std::uint64_t last_ = 0;
   Time rows_until_ = 0;  // after a checkpoint has filled the disk
   std::atomic<std::uint64_t> sent_{0};
-  io::Loop::TimerId timer_ = 0;  // while there are any
+  io::Timer timer_{loop_};  // while there are any
   std::unique_ptr<process::Host::Worker> worker_;
 };
 
