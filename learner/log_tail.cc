@@ -36,8 +36,7 @@ void IdentifyConfigured(const replica::Registry& registry, NodeId except,
 
 void SendRenewalsOver(io::Connection* connection, const replica::RenewBundle& renewals) {
   if (connection == nullptr || renewals.empty()) return;
-  const std::string bundle = replica::EncodeRenewBundle(renewals);
-  connection->Send({.type = io::FrameType::kRegistryRenew, .stream = {}, .payload = bundle});
+  connection->Send(io::FrameType::kRegistryRenew, replica::EncodeRenewBundle(renewals));
 }
 
 }  // namespace
@@ -368,11 +367,7 @@ bool LogTail::Decode(std::uint64_t link, const io::Frame& frame) {
 
 void LogTail::Send(std::uint64_t link, io::FrameType type, std::string_view payload) {
   const auto it = links_.find(link);
-  if (it == links_.end() || it->second->connection() == nullptr) return;
-  io::Frame frame;
-  frame.type = type;
-  frame.payload = payload;
-  it->second->connection()->Send(frame);
+  if (it != links_.end()) it->second->Send(type, payload);
 }
 
 }  // namespace coppice::learner

@@ -51,11 +51,7 @@ void LeaderLink::OnFrame(links::Link& link, const io::Frame& frame) {
 }
 
 void LeaderLink::Send(io::FrameType type, std::string_view payload) {
-  if (!up()) return;  // the gate asks again
-  io::Frame frame;
-  frame.type = type;
-  frame.payload = payload;
-  link_->connection()->Send(frame);
+  if (up()) link_->Send(type, payload);  // else the gate asks again
 }
 
 void LeaderLink::SendRound(const ReadGate::SendRound& round, Term term, Index applied) {

@@ -207,19 +207,13 @@ void Peers::SendOver(io::Connection* connection, NodeId to, raft::Message messag
 
 void Peers::SendClock(io::Connection* connection, NodeId to) {
   if (connection == nullptr || connection->unsent_bytes() > kUnsentMax) return;
-  const std::string payload = clocks_.Encode(clock_.Now(), clock_.UnixMicros(), to);
-  io::Frame frame;
-  frame.type = io::FrameType::kClock;
-  frame.payload = payload;
-  connection->Send(frame);
+  connection->Send(io::FrameType::kClock, clocks_.Encode(clock_.Now(), clock_.UnixMicros(), to));
 }
 
 void Peers::ClaimReopen() {
-  io::Frame frame;
-  frame.type = io::FrameType::kClock;  // without a payload
   for (const auto& [id, peer] : outgoing_) {
     if (peer->connected() && peer->connection()->unsent_bytes() <= kUnsentMax) {
-      peer->connection()->Send(frame);
+      peer->connection()->Send(io::FrameType::kClock, /*payload=*/{});
     }
   }
 }

@@ -225,7 +225,7 @@ void Backend::OnFrame(Link& /*link*/, const io::Frame& frame) {
 
 void Backend::EchoGoAway() {
   if (phase_ != Phase::kGoingAway || outstanding() > 0) return;
-  link_.connection()->Send({.type = io::FrameType::kGoAway, .stream = {}, .payload = {}});
+  link_.connection()->Send(io::FrameType::kGoAway, {});
 }
 
 void Backend::OnHeld(io::StreamId stream) {

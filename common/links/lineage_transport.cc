@@ -186,7 +186,7 @@ class LineageTransport::Accepted final : public io::ConnectionHandler, public io
     replica::Lineage lineage = transport_.own_.Get();
     const std::string payload = replica::EncodeLineage(lineage, sent_terms_.get());
     sent_terms_ = std::move(lineage.terms);
-    connection_->Send({.type = io::FrameType::kLineage, .stream = {}, .payload = payload});
+    connection_->Send(io::FrameType::kLineage, payload);
   }
 
   LineageTransport& transport_;

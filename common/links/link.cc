@@ -106,6 +106,10 @@ io::Connection* Link::connection() const {
   return impl_->connection;
 }
 
+void Link::Send(io::FrameType type, std::string_view payload) {
+  if (impl_->connection != nullptr) impl_->connection->Send(type, payload);
+}
+
 const Link::Options& Link::options() const {
   return impl_->options;
 }

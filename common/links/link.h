@@ -51,9 +51,10 @@ class Link {
   void Start();
   io::Connection* connection() const;  // null while it is down
   const Options& options() const;
-  bool refused() const;              // the last dial was (io::DialFailure::refused)
-  void Close(const Status& reason);  // redials, if that was asked for
-  void RedialAfter(Micros pause);    // in place of the next pause
+  bool refused() const;  // the last dial was (io::DialFailure::refused)
+  void Send(io::FrameType type, std::string_view payload);  // dropped while it is down
+  void Close(const Status& reason);                         // redials, if that was asked for
+  void RedialAfter(Micros pause);                           // in place of the next pause
 
   std::uint64_t tag = 0;  // the observer's own
 

@@ -138,7 +138,7 @@ struct RequestServer::Peer {
   void Cancel(io::StreamId stream);
   void GoAway() {
     owes_echo = connection->peer().connection_class == io::ConnectionClass::kRequest;
-    if (owes_echo) connection->Send({.type = io::FrameType::kGoAway, .stream = {}, .payload = {}});
+    if (owes_echo) connection->Send(io::FrameType::kGoAway, {});
   }
   Lane& LaneOf(std::size_t bytes) {
     return lanes[bytes > io::Reservation::kExemptBytes ? 1 + ByteSemaphore::ClassOf(bytes) : 0];
@@ -681,8 +681,7 @@ void RequestServer::SendStatus(replica::NodeState state, To to, bool crowded) {
     const bool due = idle ? passed(kIdleTicks, peer->number) : passed(kUnusedTicks, 0);
     const bool changed = std::exchange(peer->told_idle, idle) != idle;
     if (to == To::kAll || changed || due || (!idle && InUse(*peer))) {
-      peer->connection->Send(
-          {.type = io::FrameType::kNodeState, .stream = {}, .payload = idle ? when_idle : usual});
+      peer->connection->Send(io::FrameType::kNodeState, idle ? when_idle : usual);
     }
   }
 }

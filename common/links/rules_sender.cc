@@ -45,8 +45,7 @@ void RulesSender::Send(Proxy& proxy, const auth::RulesPtr& rules) {
       rules->roles->empty()) {
     return;  // the cluster has never used authentication
   }
-  const std::string& update = Encode(before, rules);
-  proxy.connection->Send({.type = io::FrameType::kAuthRules, .stream = {}, .payload = update});
+  proxy.connection->Send(io::FrameType::kAuthRules, Encode(before, rules));
 }
 
 const std::string& RulesSender::Encode(const auth::RulesPtr& before, const auth::RulesPtr& rules) {

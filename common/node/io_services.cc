@@ -323,11 +323,7 @@ std::string_view IoServices::NodeName(NodeId node) const {
 }
 
 void IoServices::Greet(io::Connection& connection) {
-  const std::string state = StateBytes();
-  io::Frame frame;
-  frame.type = io::FrameType::kNodeState;
-  frame.payload = state;
-  connection.Send(frame);
+  connection.Send(io::FrameType::kNodeState, StateBytes());
 }
 
 }  // namespace coppice::node

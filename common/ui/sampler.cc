@@ -15,11 +15,7 @@ constexpr std::size_t kCertificatesMax = 8;
 constexpr std::size_t kUnsentBytesMax = 4U << 20;
 
 void SendFrame(io::Connection& connection, io::FrameType type, const std::string& payload) {
-  if (connection.unsent_bytes() > kUnsentBytesMax) return;
-  io::Frame frame;
-  frame.type = type;
-  frame.payload = payload;
-  connection.Send(frame);
+  if (connection.unsent_bytes() <= kUnsentBytesMax) connection.Send(type, payload);
 }
 
 void AddGaugeFigures(const metrics::Registry& metrics, Figures& own) {

@@ -81,8 +81,7 @@ void LogFetcher::Subscribe(links::Link& link) {
                                     .term = reached_.term,
                                     .credit = wanted_.bytes_max - bytes_,
                                     .insist = true});
-  link.connection()->Send(
-      {.type = io::FrameType::kTailSubscribe, .stream = {}, .payload = request});
+  link.Send(io::FrameType::kTailSubscribe, request);
 }
 
 // An earlier source may still be sending, so entries can come twice.

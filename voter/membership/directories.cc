@@ -24,10 +24,7 @@ Status Damaged(const std::string& file) {
 void SendKnownAs(std::uint64_t id, io::Connection& connection) {
   std::string payload;
   PutLe(payload, id);
-  io::Frame frame;
-  frame.type = io::FrameType::kKnownAs;
-  frame.payload = payload;
-  connection.Send(frame);
+  connection.Send(io::FrameType::kKnownAs, payload);
 }
 
 // By which directory the voter at the other end is known, this one if it was not. Nothing: the

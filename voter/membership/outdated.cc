@@ -45,10 +45,7 @@ void SendReceipt(const Receipt& receipt, io::Connection& connection) {
   std::string payload;
   PutLe(payload, receipt.index.value());
   PutLe(payload, receipt.term.value());
-  io::Frame frame;
-  frame.type = io::FrameType::kKnownAs;
-  frame.payload = payload;
-  connection.Send(frame);
+  connection.Send(io::FrameType::kKnownAs, payload);
 }
 
 std::optional<Receipt> ReadReceipt(const io::Frame& frame) {

@@ -29,6 +29,9 @@ class Connection {
   // next call of any method.
   virtual std::string& BeginFrame(const Frame& frame, std::size_t payload_size) = 0;
   void Send(const Frame& frame) { BeginFrame(frame, frame.payload.size()).append(frame.payload); }
+  void Send(FrameType type, std::string_view payload) {  // a frame that belongs to no stream
+    Send({.type = type, .stream = {}, .payload = payload});
+  }
   // Sends a frame whose `payload_size` bytes `encode` appends. That may happen later, on another
   // thread, so `encode` must own what it reads.
   using Encode = std::function<void(std::string& out)>;

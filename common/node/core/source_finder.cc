@@ -101,9 +101,7 @@ class SourceFinder::Search final : private links::Link::Observer, private io::Tu
     sources_.SetStatus(probe.url, status);
     if (!status.ready || status.registry_version <= AwaitedVersion()) return End(probe);
     probe.awaited_version = status.registry_version;
-    const std::string follow = replica::EncodeRegistryFollow({});
-    probe.link->connection()->Send(
-        {.type = io::FrameType::kRegistryFollow, .stream = {}, .payload = follow});
+    probe.link->Send(io::FrameType::kRegistryFollow, replica::EncodeRegistryFollow({}));
   }
 
   // The contents may be those of an earlier version, followed by the changes since.

@@ -200,11 +200,7 @@ void TailServer::SendReadLease(const replica::ToChild& to) {
 
 void TailServer::Send(std::uint64_t conn, io::FrameType type, std::string_view payload) {
   const auto it = connections_.find(conn);
-  if (it == connections_.end()) return;
-  io::Frame frame;
-  frame.type = type;
-  frame.payload = payload;
-  it->second->Send(frame);
+  if (it != connections_.end()) it->second->Send(type, payload);
 }
 
 }  // namespace coppice::node

@@ -48,7 +48,7 @@ std::vector<EntryPtr> SpoolFeed::Step(Time now) {
 void SpoolFeed::Release(std::size_t bytes) {
   held_bytes_ -= bytes;
   if (!subscribed_) return;
-  Send(io::FrameType::kCredit, replica::EncodeTailCredit(static_cast<std::uint32_t>(bytes)));
+  link_->Send(io::FrameType::kCredit, replica::EncodeTailCredit(static_cast<std::uint32_t>(bytes)));
 }
 
 void SpoolFeed::OnFrame(links::Link& /*link*/, const io::Frame& frame) {
@@ -79,9 +79,9 @@ bool SpoolFeed::OnState(std::string_view payload) {
   if (state.round_age >= 0 && state.round_age < kFeedPatience) Heard();
   if (std::exchange(subscribed_, true)) return true;
   const std::size_t credit = options_.window_bytes - std::min(options_.window_bytes, held_bytes_);
-  Send(io::FrameType::kTailSubscribe,
-       replica::EncodeTailSubscribe(
-           {options_.cluster_id, options_.self, last_index_, last_term_, credit, /*insist=*/true}));
+  link_->Send(io::FrameType::kTailSubscribe,
+              replica::EncodeTailSubscribe({options_.cluster_id, options_.self, last_index_,
+                                            last_term_, credit, /*insist=*/true}));
   return true;
 }
 
@@ -121,11 +121,6 @@ void SpoolFeed::Heard() {
 void SpoolFeed::Fail() {
   failed_ = true;
   turns_.Now();
-}
-
-void SpoolFeed::Send(io::FrameType type, std::string_view payload) {
-  io::Connection* const connection = link_->connection();
-  if (connection != nullptr) connection->Send({.type = type, .stream = {}, .payload = payload});
 }
 
 }  // namespace coppice::node

@@ -54,7 +54,6 @@ class SpoolFeed final : private links::Link::Observer {
   void OnBehind(std::string_view payload);
   void Heard();
   void Fail();
-  void Send(io::FrameType type, std::string_view payload);
 
   io::Turns& turns_;
   io::Transport& transport_;
