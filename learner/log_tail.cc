@@ -322,31 +322,20 @@ void LogTail::OnPartialFrame(links::Link& link) {
 }
 
 bool LogTail::Decode(std::uint64_t link, const io::Frame& frame) {
+  const auto to_sink = [&](auto input, auto decode) {
+    if (!decode(frame.payload, input.message)) return false;
+    Arrive(TailSink::Input(std::move(input)));
+    return true;
+  };
   switch (frame.type) {
-    case io::FrameType::kTailState: {
-      TailSink::State state{link, {}};
-      if (!replica::DecodeTailState(frame.payload, state.message)) return false;
-      Arrive(TailSink::Input(std::move(state)));
-      return true;
-    }
-    case io::FrameType::kTailEntries: {
-      TailSink::Entries entries{link, {}};
-      if (!replica::DecodeTailEntries(frame.payload, entries.message)) return false;
-      Arrive(TailSink::Input(std::move(entries)));
-      return true;
-    }
-    case io::FrameType::kTailBehind: {
-      TailSink::Behind behind{link, {}};
-      if (!replica::DecodeTailBehind(frame.payload, behind.message)) return false;
-      Arrive(TailSink::Input(std::move(behind)));
-      return true;
-    }
-    case io::FrameType::kTailRefused: {
-      TailSink::Refused refused{link, {}};
-      if (!replica::DecodeTailRefused(frame.payload, refused.message)) return false;
-      Arrive(TailSink::Input(std::move(refused)));
-      return true;
-    }
+    case io::FrameType::kTailState:
+      return to_sink(TailSink::State{link, {}}, replica::DecodeTailState);
+    case io::FrameType::kTailEntries:
+      return to_sink(TailSink::Entries{link, {}}, replica::DecodeTailEntries);
+    case io::FrameType::kTailBehind:
+      return to_sink(TailSink::Behind{link, {}}, replica::DecodeTailBehind);
+    case io::FrameType::kTailRefused:
+      return to_sink(TailSink::Refused{link, {}}, replica::DecodeTailRefused);
     case io::FrameType::kReadRoundReply: {
       Reply reply{link, {}};
       if (!replica::DecodeReadRoundReply(frame.payload, reply.message)) return false;

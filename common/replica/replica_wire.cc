@@ -45,6 +45,28 @@ void UnpackWait(std::uint64_t packed, std::vector<Wait>& out) {
   out.push_back({stage, static_cast<WaitPath>(path), ended - length, ended, (packed & 0x80) != 0});
 }
 
+// TailBehind and TailRefused are both a number, and addresses to turn to.
+std::string EncodeReferral(std::uint64_t number, const std::vector<std::string>& addresses) {
+  std::string out;
+  PutIntField(out, 1, number);
+  for (const std::string& address : addresses) PutBytesField(out, 2, address);
+  return out;
+}
+
+bool DecodeReferral(std::string_view bytes, std::uint64_t& number,
+                    std::vector<std::string>& addresses) {
+  return ForEachField(
+      bytes,
+      [&](std::uint32_t field, std::uint64_t value) {
+        if (field == 1) number = value;
+        return true;
+      },
+      [&](std::uint32_t field, std::string_view value) {
+        if (field == 2) addresses.emplace_back(value);
+        return addresses.size() <= kPathMax && value.size() <= kRegistrationUrlBytesMax;
+      });
+}
+
 }  // namespace
 
 std::string EncodeTailSubscribe(const TailSubscribe& m) {
@@ -108,47 +130,25 @@ bool DecodeTailEntries(std::string_view bytes, TailEntries& out) {
 }
 
 std::string EncodeTailBehind(const TailBehind& m) {
-  std::string out;
-  PutIntField(out, 1, m.first_index.value());
-  for (const std::string& address : m.voters) PutBytesField(out, 2, address);
-  return out;
+  return EncodeReferral(m.first_index.value(), m.voters);
 }
 
 bool DecodeTailBehind(std::string_view bytes, TailBehind& out) {
   out = {};
-  return ForEachField(
-      bytes,
-      [&](std::uint32_t field, std::uint64_t value) {
-        if (field == 1) out.first_index = Index(value);
-        return true;
-      },
-      [&](std::uint32_t field, std::string_view value) {
-        if (field == 2) out.voters.emplace_back(value);
-        return out.voters.size() <= kPathMax && value.size() <= kRegistrationUrlBytesMax;
-      });
+  std::uint64_t first_index = 0;
+  if (!DecodeReferral(bytes, first_index, out.voters)) return false;
+  out.first_index = Index(first_index);
+  return true;
 }
 
 std::string EncodeTailRefused(const TailRefused& m) {
-  std::string out;
-  PutIntField(out, 1, static_cast<std::uint64_t>(m.reason));
-  for (const std::string& address : m.instead) PutBytesField(out, 2, address);
-  return out;
+  return EncodeReferral(static_cast<std::uint64_t>(m.reason), m.instead);
 }
 
 bool DecodeTailRefused(std::string_view bytes, TailRefused& out) {
   out = {};
   std::uint64_t reason = 0;
-  const bool ok = ForEachField(
-      bytes,
-      [&](std::uint32_t field, std::uint64_t value) {
-        if (field == 1) reason = value;
-        return true;
-      },
-      [&](std::uint32_t field, std::string_view value) {
-        if (field == 2) out.instead.emplace_back(value);
-        return out.instead.size() <= kPathMax && value.size() <= kRegistrationUrlBytesMax;
-      });
-  if (!ok || reason < 1 || reason > 5) return false;
+  if (!DecodeReferral(bytes, reason, out.instead) || reason < 1 || reason > 5) return false;
   out.reason = static_cast<TailRefusal>(reason);
   return true;
 }

@@ -72,24 +72,17 @@ class TailSink {
   struct ConnectionLost {  // or could not be made
     std::uint64_t link = 0;
   };
-  struct State {
+  template <typename Message>
+  struct OnLink {
     std::uint64_t link = 0;
-    TailState message;
+    Message message;
   };
-  struct Entries {
-    std::uint64_t link = 0;
-    TailEntries message;
-  };
+  using State = OnLink<TailState>;
+  using Entries = OnLink<TailEntries>;
+  using Behind = OnLink<TailBehind>;
+  using Refused = OnLink<TailRefused>;
   struct Receiving {  // part of a frame has arrived
     std::uint64_t link = 0;
-  };
-  struct Behind {
-    std::uint64_t link = 0;
-    TailBehind message;
-  };
-  struct Refused {
-    std::uint64_t link = 0;
-    TailRefused message;
   };
   struct Diverged {};      // the upstream's leader lacks an entry that this node has
   struct RoundCompleted {  // by the read gate, over the current link
@@ -116,10 +109,7 @@ class TailSink {
     std::uint64_t link = 0;
     std::string address;
   };
-  struct SendSubscribe {
-    std::uint64_t link = 0;
-    TailSubscribe message;
-  };
+  using SendSubscribe = OnLink<TailSubscribe>;
   struct SendCredit {
     std::uint64_t link = 0;
     std::uint32_t bytes = 0;

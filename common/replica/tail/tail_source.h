@@ -92,22 +92,15 @@ class TailSource {
       std::variant<Timer, Connected, Subscribe, Credit, Gone, Committed, BeforeAnswer, WalRead,
                    Restarted, PathChanged, LeaderChanged, Voters, LeaderIs, RoundConfirmed>;
 
-  struct SendEntries {
+  template <typename Message>
+  struct Outgoing {
     std::uint64_t conn = 0;
-    TailEntries message;
+    Message message;
   };
-  struct SendBehind {
-    std::uint64_t conn = 0;
-    TailBehind message;
-  };
-  struct SendRefused {
-    std::uint64_t conn = 0;
-    TailRefused message;
-  };
-  struct SendState {
-    std::uint64_t conn = 0;
-    TailState message;
-  };
+  using SendEntries = Outgoing<TailEntries>;
+  using SendBehind = Outgoing<TailBehind>;
+  using SendRefused = Outgoing<TailRefused>;
+  using SendState = Outgoing<TailState>;
   struct ReadWal {  // entries from..to, at least one, about bytes_max; then input WalRead
     std::uint64_t conn = 0;
     Index from;
