@@ -37,7 +37,7 @@ void BM_GateBatch(benchmark::State& state) {
       read.deadline = now + 7 * kSecond;
       queue.Admit(now, {5, now}, read);
     }
-    out.Clear();
+    out = {};
     gate.Step(now, ReadGate::LocalWaiting{0, queue.Close(now)}, out);
     const std::uint64_t id = out.send.back().id;
     gate.Step(now + 50, ReadGate::UpstreamAnswer{id, applied}, out);
@@ -75,7 +75,7 @@ void BM_TailFanOut(benchmark::State& state) {
       entries.push_back(Entry::Make(Term(1), Index(++index), RecordKind::kCommand, payload));
     }
     now += 10 * kMillisecond;
-    out.Clear();
+    out = {};
     state.ResumeTiming();
     source.Step(now, TailSource::Committed{std::move(entries)}, out);
     for (const auto& send : out.entries) bytes += EncodeTailEntries(send.message).size();

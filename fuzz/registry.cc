@@ -51,7 +51,7 @@ class Replica {
     COPPICE_CHECK(!outcome.changed || outcome.refused.empty());
     if (outcome.changed) {
       COPPICE_CHECK(copy_.Update(outcome.changes.Frame()), "a proxy can follow");
-      COPPICE_CHECK(copy_.EncodeContents() == registry_.EncodeContents());
+      COPPICE_CHECK(copy_.Contents().Frame() == registry_.Contents().Frame());
     }
     for (mvcc::MetaWrite& write : writes) {
       COPPICE_CHECK(write.key.starts_with(Registry::kPrefix));
@@ -70,14 +70,14 @@ class Replica {
     for (const auto& [key, value] : rows_) {
       COPPICE_CHECK(loaded.LoadRow(key, value), "a node can start again from what it wrote");
     }
-    COPPICE_CHECK(loaded.EncodeContents() == registry_.EncodeContents());
+    COPPICE_CHECK(loaded.Contents().Frame() == registry_.Contents().Frame());
     registry_ = std::move(loaded);
   }
 
   void Check() const {
     Registry copy;
-    COPPICE_CHECK(copy.LoadContents(registry_.EncodeContents()));
-    COPPICE_CHECK(copy.EncodeContents() == registry_.EncodeContents());
+    COPPICE_CHECK(copy.Update(registry_.Contents().Frame()));
+    COPPICE_CHECK(copy.Contents().Frame() == registry_.Contents().Frame());
     std::map<std::string, int> names;
     for (const auto& [id, node] : registry_.nodes()) {
       COPPICE_CHECK(CheckRegistration(node.registration).empty());
@@ -177,10 +177,10 @@ void CheckDecoders(std::string_view bytes) {
   CheckStable<mvcc::StampEntry>(bytes, mvcc::DecodeStampEntry, EncodeStampEntry);
   CheckStable<std::vector<mvcc::Stamp>>(bytes, mvcc::DecodeStampRow, EncodeStampRow);
   Registry contents;
-  if (contents.LoadContents(bytes)) {
+  if (contents.Update(bytes)) {
     Registry again;
-    COPPICE_CHECK(again.LoadContents(contents.EncodeContents()));
-    COPPICE_CHECK(again.EncodeContents() == contents.EncodeContents());
+    COPPICE_CHECK(again.Update(contents.Contents().Frame()));
+    COPPICE_CHECK(again.Contents().Frame() == contents.Contents().Frame());
   } else {
     COPPICE_CHECK(contents.nodes().empty() && contents.version() == 0, "unchanged if malformed");
   }
@@ -265,7 +265,7 @@ class World {
     ++index_;
     const std::string first = first_.Apply(index_, payload);
     COPPICE_CHECK(first == second_.Apply(index_, payload));
-    COPPICE_CHECK(first_.registry().EncodeContents() == second_.registry().EncodeContents());
+    COPPICE_CHECK(first_.registry().Contents().Frame() == second_.registry().Contents().Frame());
   }
 
   Time now_ = 1000 * kSecond;
@@ -332,7 +332,7 @@ std::vector<std::string> Seeds() {
       odd + EncodeRenewBundle(bundle),
       odd + replica::EncodeNodeState(state),
       odd + EncodeLineage(replica::Elected(replica::Elected({}, 1), 2)),
-      odd + registry.EncodeContents(),
+      odd + registry.Contents().Frame(),
       odd + replica::RegistryChanges{0, 1, registry.Contents().fields, true}.Frame(),
       odd + replica::EncodeRegistryFollow({7, false, true, "p1"}),
       odd + replica::EncodeVersionDelta({{NodeId(1), replica::NodeVersion{kOwnVersion, true}}}),

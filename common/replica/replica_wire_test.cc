@@ -149,7 +149,7 @@ TEST(ReplicaWire, NoBytesCrashADecoder) {
       EncodeRegistryFollow({7, true, true, "p1"}),
       EncodeRegistryChange(RegistryJoin{Learner()}),
       EncodeRegistryChange(RegistryRemove{NodeId(3), "gone"}),
-      registry.EncodeContents(),
+      registry.Contents().Frame(),
       EncodeReadRoundReply({5, true, Index(6)}),
       EncodeTailCredit(5)};
   const auto decode_all = [](const std::string& bytes) {
@@ -171,7 +171,7 @@ TEST(ReplicaWire, NoBytesCrashADecoder) {
            DecodeTailBehind(bytes, c) + DecodeTailRefused(bytes, d) + DecodeTailState(bytes, e) +
            DecodeReadRound(bytes, f) + DecodeReadRoundReply(bytes, g) +
            DecodeRenewBundle(bytes, h) + DecodeNodeState(bytes, i) +
-           DecodeRegistryChange(bytes, j) + k.LoadContents(bytes) + DecodeTailCredit(bytes, l) +
+           DecodeRegistryChange(bytes, j) + k.Update(bytes) + DecodeTailCredit(bytes, l) +
            DecodeRegistryFollow(bytes, n) + k.Apply(Index(1), bytes, m).changed +
            k.LoadRow("registry/node/0000000000000001", bytes);
   };

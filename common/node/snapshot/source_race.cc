@@ -15,7 +15,6 @@ constexpr std::size_t kFailuresNamedMax = 8;
 
 void SourceRace::Reset(const std::vector<api::Url>& sources, SnapshotRoom room,
                        StateQuestion::Files files) {
-  room_ = room;
   question_ = {.from = "",
                .skip = 0,
                .index_bytes_max = room.index_bytes,

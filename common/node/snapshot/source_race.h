@@ -64,7 +64,6 @@ class SourceRace {
   io::Turns& turns_;
   io::Transport& transport_;
   Rng rng_;
-  SnapshotRoom room_;
   StateQuestion question_;
   std::deque<api::Url> waiting_;  // not dialed yet
   std::vector<Runner> runners_;   // best first

@@ -24,15 +24,6 @@ constexpr int kLostElectionTimeouts = 3;
 
 }  // namespace
 
-void ReadGate::Output::Clear() {
-  publish_fresh.reset();
-  serve.clear();
-  answer.clear();
-  refuse.clear();
-  send.clear();
-  confirmed.reset();
-}
-
 ReadGate::Witness ReadGate::Members::CommonWitness() const {
   if (!urgent || children.empty() || !loops.empty()) return {};
   const Witness first = children.front().witness;
@@ -116,7 +107,7 @@ void ReadGate::On(Time now, const UpstreamAnswer& in, Output& out) {
       out.answer.push_back({child.child, child.child_id, in.index});
     }
     const Time stamp = COPPICE_MUTANT(kStampAfterProbe) ? now : served->sent_at;
-    Remember({in.index, served->stamped ? stamp : 0, std::move(served->members.loops)});
+    Remember({in.index, served->witnessed ? 0 : stamp, std::move(served->members.loops)});
   }
   rounds_.erase(first, round + 1);
   // Someone already waiting shows that rounds follow each other closely: gather a little more. The
@@ -173,14 +164,6 @@ void ReadGate::On(Time /*now*/, const Applied& in, Output& out) {
 
 void ReadGate::On(Time /*now*/, const SetRefresh& in, Output& /*out*/) {
   refresh_interval_ = in.interval;
-}
-
-void ReadGate::On(Time /*now*/, const Resumed& /*in*/, Output& out) {
-  for (Round& round : rounds_) round.stamped = false;
-  for (Answered& answered : answered_) answered.sent_at = 0;
-  fresh_ = 0;
-  out.publish_fresh = 0;
-  refresh_now_ = true;
 }
 
 // Gives up the oldest `count` rounds. Their members wait for the next one.
@@ -295,7 +278,6 @@ void ReadGate::Send(Time now, Output& out) {
                       PausedFor(std::exchange(paused_since_, kNever), now)});
   rounds_.push_back({.id = out.send.back().id,
                      .sent_at = now,
-                     .stamped = !witnessed,
                      .relaxed = relaxed,
                      .witnessed = witnessed,
                      .retry_at = now + patience,

@@ -39,8 +39,8 @@ struct ReadGateConfig {
 //   arrived before it was asked for. So a retry is just another round, and a slow upstream's answer
 //   to the first one still counts;
 // - a local batch is released only once applied >= the round's index, after fresh_as_of is out;
-// - fresh_as_of is the local time before the round left, never a relay's stamp, and never goes back
-//   but for Resumed;
+// - fresh_as_of is the local time before the round left, never a relay's stamp, and never goes
+// back;
 // - a round that only keeps this node fresh is in no hurry, and holds up none that somebody
 //   waits for;
 // - the gap between rounds never holds a read beyond kReadPauseMax, earlier hops included;
@@ -90,11 +90,9 @@ class ReadGate {
   struct SetRefresh {  // a voter's: oftener while it has children
     Micros interval = 0;
   };
-  struct Resumed {};  // the machine may have been suspended with the clock standing still
   struct Timer {};
-  using Input =
-      std::variant<Timer, LocalWaiting, ChildRound, ChildGone, UpstreamAnswer, UpstreamRefused,
-                   UpstreamUp, UpstreamDown, Applied, SetRefresh, Resumed>;
+  using Input = std::variant<Timer, LocalWaiting, ChildRound, ChildGone, UpstreamAnswer,
+                             UpstreamRefused, UpstreamUp, UpstreamDown, Applied, SetRefresh>;
 
   struct SendRound {
     std::uint64_t id = 0;
@@ -121,13 +119,12 @@ class ReadGate {
   };
   // To be carried out in this order. Inputs of one turn share one Output.
   struct Output {
-    std::optional<Time> publish_fresh;  // 0 clears it
+    std::optional<Time> publish_fresh;
     std::vector<ServeLoop> serve;
     std::vector<AnswerChild> answer;
     std::vector<RefuseChild> refuse;
     std::vector<SendRound> send;
     std::optional<bool> confirmed;  // changed: a round was confirmed within 3 election timeouts
-    void Clear();
   };
 
   explicit ReadGate(const ReadGateConfig& config);
@@ -162,9 +159,8 @@ class ReadGate {
   struct Round {
     std::uint64_t id = 0;
     Time sent_at = 0;
-    bool stamped = true;  // false: says nothing about freshness (a resume, a witness)
     bool relaxed = false;
-    bool witnessed = false;
+    bool witnessed = false;  // so it says nothing about freshness
     Time retry_at = kNever;  // kNever: a later round is its retry
     Members members;
   };
@@ -184,7 +180,6 @@ class ReadGate {
   void On(Time now, const UpstreamDown&, Output& out);
   void On(Time now, const Applied& in, Output& out);
   void On(Time now, const SetRefresh& in, Output& out);
-  void On(Time now, const Resumed&, Output& out);
 
   std::uint64_t FreshId();
   void Requeue(Time now, std::ptrdiff_t count);

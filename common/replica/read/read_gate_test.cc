@@ -26,7 +26,7 @@ struct GateFixture {
   explicit GateFixture(ReadGateConfig config = QuietConfig()) : gate(config) {}
 
   Gate::Output& Do(const Gate::Input& input) {
-    out.Clear();
+    out = {};
     gate.Step(now, input, out);
     return out;
   }
@@ -63,7 +63,7 @@ TEST(ReadGate, ARoundTakesAllThatWaitsInATurn) {
   const std::vector<Gate::Input> inputs = {Gate::LocalWaiting{0, 0}, Gate::LocalWaiting{3, 1},
                                            Gate::ChildRound{5, 77, false},
                                            Gate::ChildRound{6, 78, true}};
-  f.out.Clear();
+  f.out = {};
   f.gate.Step(f.now, inputs, f.out);
   ASSERT_EQ(f.out.send.size(), 1U);
   f.Do(Gate::UpstreamAnswer{f.out.send[0].id, Index(10)});
@@ -375,20 +375,6 @@ TEST(ReadGate, FreshnessIsLostAfterThreeElectionTimeoutsWithoutARound) {
   EXPECT_EQ(lost_at, kStart + 3 * kSecond);
 }
 
-TEST(ReadGate, AResumeClearsFreshnessAndRoundsSentBeforeItDoNotRestoreIt) {
-  GateFixture f;
-  f.Warm();
-  const auto id = f.Ask(0);
-  f.Do(Gate::Resumed{});
-  EXPECT_EQ(f.out.publish_fresh, 0);
-  f.Do(Gate::UpstreamAnswer{id, Index(10)});
-  EXPECT_EQ(f.out.serve.size(), 1U) << "the index is still good";
-  EXPECT_EQ(f.gate.fresh_as_of(), 0);
-  ASSERT_EQ(f.out.send.size(), 1U) << "and a new round is sent at once";
-  f.Do(Gate::UpstreamAnswer{f.out.send[0].id, Index(10)});
-  EXPECT_EQ(f.gate.fresh_as_of(), f.now);
-}
-
 TEST(ReadGate, ARetryingChildDoesNotPileUp) {
   GateFixture f;
   f.Warm();
@@ -455,7 +441,7 @@ TEST(ReadGate, ARoundWithAnybodyElseHasNoWitness) {
     GateFixture f;
     f.Warm();
     const std::vector<Gate::Input> inputs = {Gate::ChildRound{5, 77, false, kWitness}, other};
-    f.out.Clear();
+    f.out = {};
     f.gate.Step(f.now, inputs, f.out);
     EXPECT_EQ(f.out.send.at(0).witness, Gate::Witness());
   }

@@ -404,10 +404,6 @@ void Registry::AppendBackend(NodeId id, std::string& fields) const {
   PutIntField(fields, kGoneField, id.value());
 }
 
-std::string Registry::EncodeContents() const {
-  return EncodeFrames(SIZE_MAX).front();
-}
-
 std::vector<std::string> Registry::EncodeFrames(std::size_t bytes_max) const {
   const std::string head = RegistryChanges{0, version_, {}}.Frame();
   std::vector<std::string> frames{head};
@@ -418,13 +414,6 @@ std::vector<std::string> Registry::EncodeFrames(std::size_t bytes_max) const {
   for (const auto& [id, node] : nodes_) add(kNodeField, EncodeNode(node));
   for (const auto& [id, ban] : bans_) add(kBanField, EncodeBan(id, ban));
   return frames;
-}
-
-bool Registry::LoadContents(std::string_view frame) {
-  Registry fresh;
-  if (!fresh.Update(frame)) return false;
-  *this = std::move(fresh);
-  return true;
 }
 
 bool Registry::Update(std::string_view frame, std::vector<Registration>* touched) {

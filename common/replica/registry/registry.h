@@ -110,11 +110,8 @@ class Registry {
 
   // --- Frame kRegistry, for those that hold no store.
   RegistryChanges Contents() const;  // everything
-  // The same in one frame, or in frames that are not much larger than `bytes_max`.
-  std::string EncodeContents() const;
+  // The same in frames that are not much larger than `bytes_max`.
   std::vector<std::string> EncodeFrames(std::size_t bytes_max) const;
-  // Replaces the contents by those of one frame; false, and unchanged, if malformed.
-  bool LoadContents(std::string_view frame);
   // Adds what a frame says: changes since this version, or, where this began empty, the next part
   // of whole contents. False, and unchanged, if it is malformed or of another version.
   // `touched` gets each record that is added or removed; a changed one is both.

@@ -125,7 +125,9 @@ struct Followed {
     node.feed.SendChanges(out);
     return out;
   }
-  bool Same() const { return copy.registry().EncodeContents() == node.registry.EncodeContents(); }
+  bool Same() const {
+    return copy.registry().Contents().Frame() == node.registry.Contents().Frame();
+  }
   Time now = 100 * kSecond;
   Node node;
   RegistryFollower copy{Rng(1), /*proxies_max=*/4};
@@ -176,8 +178,8 @@ TEST(RegistryFeed, WhoIsFurtherBehindThanItRemembersGetsTheWhole) {
   out.clear();
   node.feed.Follow(2, 10, out);
   Registry copy;
-  ASSERT_TRUE(copy.LoadContents(out.front().frames->front()));
-  EXPECT_EQ(copy.EncodeContents(), node.registry.EncodeContents());
+  ASSERT_TRUE(copy.Update(out.front().frames->front()));
+  EXPECT_EQ(copy.Contents().Frame(), node.registry.Contents().Frame());
 }
 
 TEST(RegistryFeed, WhoIsAheadOfThisNodeGetsWhatFollows) {
@@ -364,7 +366,7 @@ class FollowedCluster {
     EXPECT_EQ(PartOf(copy_.registry()), PartOf(nodes_[0].registry));
     copy_.NeedComplete(now_);
     for (int i = 0; i < 100; ++i) Turn();
-    EXPECT_EQ(copy_.registry().EncodeContents(), nodes_[0].registry.EncodeContents());
+    EXPECT_EQ(copy_.registry().Contents().Frame(), nodes_[0].registry.Contents().Frame());
   }
 
  private:

@@ -77,7 +77,7 @@ TEST(Registry, AZoneReachesTheRowsAndTheProxies) {
   for (const auto& [key, value] : f.rows) ASSERT_TRUE(restarted.LoadRow(key, value));
   EXPECT_EQ(restarted.Find(NodeId(1))->registration, r);
   Registry proxy;
-  ASSERT_TRUE(proxy.LoadContents(f.registry.EncodeContents()));
+  ASSERT_TRUE(proxy.Update(f.registry.Contents().Frame()));
   EXPECT_EQ(proxy.Find(NodeId(1))->registration, r);
 }
 
@@ -96,10 +96,10 @@ TEST(Registry, JoinChangeAndExpireAndTheRowsSayTheSame) {
 
   Registry loaded;
   for (const auto& [key, value] : f.rows) EXPECT_TRUE(loaded.LoadRow(key, value)) << key;
-  EXPECT_EQ(loaded.EncodeContents(), f.registry.EncodeContents());
+  EXPECT_EQ(loaded.Contents().Frame(), f.registry.Contents().Frame());
   Registry copied;
-  ASSERT_TRUE(copied.LoadContents(f.registry.EncodeContents()));
-  EXPECT_EQ(copied.EncodeContents(), f.registry.EncodeContents());
+  ASSERT_TRUE(copied.Update(f.registry.Contents().Frame()));
+  EXPECT_EQ(copied.Contents().Frame(), f.registry.Contents().Frame());
   EXPECT_EQ(copied.version(), f.index);
 }
 

@@ -202,7 +202,7 @@ TEST(TailSink, UpstreamsThatDoNotGetAsFarAsARoundAreGivenMoreTimeEach) {
   f.Subscribed({Configured("a"), Configured("b")}, {NodeId(1)});
   for (const Micros patience : {300, 1200, 1200, 2400, 4800}) {
     const Time since = f.now;
-    f.out.Clear();
+    f.out = {};
     const auto probe = f.NextConnect();
     EXPECT_EQ(f.now, since + patience * kMillisecond);
     f.Do(Sink::State{probe, f.StateOf({NodeId(2)})});
@@ -210,7 +210,7 @@ TEST(TailSink, UpstreamsThatDoNotGetAsFarAsARoundAreGivenMoreTimeEach) {
   }
   f.now += 30 * kSecond;
   f.Do(Sink::RoundCompleted{f.now - 350 * kMillisecond});
-  f.out.Clear();
+  f.out = {};
   const Time done = f.now;
   f.NextConnect();
   EXPECT_EQ(f.now, done + 650 * kMillisecond) << "10 heartbeats after the round was sent";

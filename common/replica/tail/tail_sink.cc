@@ -15,10 +15,6 @@ constexpr Micros kDetourMax = 20 * kMillisecond;  // by which a handshake may ta
 
 }  // namespace
 
-void TailSink::Output::Clear() {
-  *this = {};
-}
-
 TailSink::TailSink(const TailSinkConfig& config, Rng rng)
     : config_(config), rng_(rng), cluster_id_(config.cluster_id), path_{{config.self}, false} {}
 

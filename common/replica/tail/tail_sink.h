@@ -127,7 +127,6 @@ class TailSink {
     bool need_snapshot = false;      // nothing more comes until SnapshotInstalled
     bool other_history = false;      // a voter has not what this node has: its cluster began anew
     std::vector<std::string> notes;  // for the log: why an upstream was left
-    void Clear();
   };
 
   TailSink(const TailSinkConfig& config, Rng rng);

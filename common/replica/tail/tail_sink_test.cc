@@ -67,7 +67,7 @@ TEST(TailSink, BehindTakesTheGapFromAVoterAndReturns) {
   EXPECT_EQ(f.out.connect[0].address, "voter");
   const auto voter = f.out.connect[0].link;
   f.Do(Sink::State{voter, {kCluster, {NodeId(2)}, true, false, Index(4), 10}});
-  f.out.Clear();
+  f.out = {};
   f.now += 60 * kMillisecond;
   f.Do(Sink::RoundCompleted{f.now});
   f.Do(Sink::Entries{voter, {Index(4), {At(1), At(2), At(3)}}});

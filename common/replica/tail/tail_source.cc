@@ -18,14 +18,6 @@ std::int64_t Granted(std::int64_t before, std::uint64_t bytes) {
 
 }  // namespace
 
-void TailSource::Output::Clear() {
-  state.clear();
-  entries.clear();
-  behind.clear();
-  refused.clear();
-  read_wal.clear();
-}
-
 TailSource::TailSource(const TailSourceConfig& config)
     : config_(config), path_{config.self}, rooted_(config.reads_wal) {}
 

@@ -113,7 +113,6 @@ class TailSource {
     std::vector<SendBehind> behind;  // of a subscription that thereby has ended, as with refused
     std::vector<SendRefused> refused;
     std::vector<ReadWal> read_wal;
-    void Clear();
   };
 
   explicit TailSource(const TailSourceConfig& config);

@@ -26,7 +26,7 @@ struct SourceFixture {
   explicit SourceFixture(bool voter = false, std::size_t window = 64U << 20)
       : source({kCluster, NodeId(1), voter, window}) {}
   Source::Output& Do(const Source::Input& input) {
-    out.Clear();
+    out = {};
     source.Step(now, input, out);
     return out;
   }

@@ -22,7 +22,7 @@ struct SinkFixture {
   explicit SinkFixture(std::size_t buffer = 16U << 20)
       : sink({kCluster, NodeId(50), buffer}, Rng(1)) {}
   Sink::Output& Do(const Sink::Input& input) {
-    out.Clear();
+    out = {};
     sink.Step(now, input, out);
     return out;
   }
