@@ -290,4 +290,10 @@ replica::RegistryChangesPtr Machine::Took(Output& out) {
   return std::make_shared<const replica::RegistryChanges>(std::move(out.registry.changes));
 }
 
+mvcc::AppliedMark AppliedMarkOf(const mvcc::Store& store) {
+  mvcc::AppliedMark mark;
+  store.Visit([&](const mvcc::ReadView& view) { mark = {view.applied, view.term, view.revision}; });
+  return mark;
+}
+
 }  // namespace coppice::state

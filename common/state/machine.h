@@ -10,6 +10,7 @@
 #include "common/auth/rules.h"
 #include "common/base/entry.h"
 #include "common/base/status.h"
+#include "common/mvcc/meta.h"
 #include "common/mvcc/store.h"
 #include "common/replica/lineage.h"
 #include "common/replica/membership.h"
@@ -119,5 +120,8 @@ class Machine {
   replica::ClusterVersionPtr version_ = std::make_shared<const replica::ClusterVersion>();
   replica::LeasedPrefixesPtr leased_prefixes_ = std::make_shared<const replica::LeasedPrefixes>();
 };
+
+// Where the store's newest view stands.
+mvcc::AppliedMark AppliedMarkOf(const mvcc::Store& store);
 
 }  // namespace coppice::state

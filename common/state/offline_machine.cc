@@ -43,12 +43,4 @@ StatusOr<mvcc::ApplyOutput> OfflineMachine::ApplySome(std::span<const EntryPtr> 
   }
 }
 
-mvcc::AppliedMark OfflineMachine::mark() const {
-  mvcc::AppliedMark mark;
-  store_->Visit([&mark](const mvcc::ReadView& view) {
-    mark = {view.applied, view.term, view.revision};
-  });
-  return mark;
-}
-
 }  // namespace coppice::state

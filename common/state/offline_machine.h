@@ -19,7 +19,7 @@ class OfflineMachine {
   // Applies at least the first of `entries`, which continue the store. Until the next call, the
   // engine still has what they have compacted.
   StatusOr<mvcc::ApplyOutput> ApplySome(std::span<const EntryPtr> entries);
-  mvcc::AppliedMark mark() const;
+  mvcc::AppliedMark mark() const { return AppliedMarkOf(*store_); }
   mvcc::Store& store() { return *store_; }
 
  private:

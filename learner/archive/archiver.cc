@@ -7,6 +7,7 @@
 #include "common/archive/retention.h"
 #include "common/base/log.h"
 #include "common/node/status_page.h"
+#include "common/state/machine.h"
 
 namespace coppice::learner {
 namespace {
@@ -22,12 +23,6 @@ constexpr Micros kGrowthMax = 60 * kSecond;
 constexpr Micros kBehindAfter = 60 * kSecond;  // beyond the interval
 constexpr const char* kEmptySpool = "the learner began with an empty spool";
 constexpr const char* kNotSpooled = "the learner restarted after entries that it had not spooled: ";
-
-Revision RevisionOf(const mvcc::Store& store) {
-  Revision revision = 0;
-  store.Visit([&revision](const mvcc::ReadView& view) { revision = view.revision; });
-  return revision;
-}
 
 }  // namespace
 
@@ -102,7 +97,8 @@ void Archiver::Start() {
 // had not spooled.
 void Archiver::FetchUnspooled() {
   const replica::LogPosition stored = Now().own.lineage.last;
-  const replica::LogPosition after = recorder_->Skip(stored, RevisionOf(tier_.core().store()));
+  const replica::LogPosition after =
+      recorder_->Skip(stored, state::AppliedMarkOf(tier_.core().store()).revision);
   COPPICE_LOG(kInfo, "fetching entries {} to {} again for the archive", after.index.value() + 1,
               stored.index.value());
   fetcher_.emplace(tier_, LogFetcher::Wanted{after, stored, kUnspooledBytesMax},
@@ -195,7 +191,7 @@ bool Archiver::MayBeginChain() const {
 
 void Archiver::BeginChain() {
   recorder_.emplace(archive::ChainName(name_, tier_.runtime().host().RandomId()), Now(),
-                    RevisionOf(tier_.core().store()));
+                    state::AppliedMarkOf(tier_.core().store()).revision);
   schedule_.NeedsBase();
   auditor_.ChainBegan(recorder_->chain());
   next_seal_ = 0;  // only a spooled segment lets the next process continue the chain
@@ -265,8 +261,7 @@ void Archiver::Ship(Segment segment) {
 void Archiver::Finish() {
   fetcher_.reset();
   mvcc::Store& store = tier_.core().store();
-  Index stored;
-  store.Visit([&stored](const mvcc::ReadView& view) { stored = view.applied; });
+  const Index stored = state::AppliedMarkOf(store).applied;
   std::vector<EntryPtr> entries = tier_.core().applier().Waiting();
   std::erase_if(entries, [stored](const EntryPtr& entry) { return entry->index() > stored; });
   mvcc::ApplyOutput out;

@@ -10,6 +10,7 @@
 #include "common/mvcc/meta.h"
 #include "common/mvcc/stamps/stamp_row.h"
 #include "common/node/snapshot/replay_entries.h"
+#include "common/state/machine.h"
 
 namespace coppice::voter {
 namespace {
@@ -17,14 +18,6 @@ namespace {
 constexpr auto kMetaFamily = mvcc::KvEngine::Family::kMeta;
 constexpr std::size_t kLogBytesPerRead = 4U << 20;
 constexpr std::size_t kStampRowsPerErasure = 4096;
-
-mvcc::AppliedMark AppliedMarkOf(const mvcc::Store& store) {
-  mvcc::AppliedMark mark;
-  store.Visit([&mark](const mvcc::ReadView& view) {
-    mark = {view.applied, view.term, view.revision};
-  });
-  return mark;
-}
 
 // A compaction erases stamp rows by number, starting at the oldest. If any were left, it would
 // issue an erasure for every row of the gap.
@@ -49,7 +42,7 @@ Status ApplyWholeLog(const wal::Wal& wal, mvcc::Store& store) {
   state::Machine machine(store);
   COPPICE_RETURN_IF_ERROR(machine.Load());
   std::vector<EntryPtr> entries;
-  for (Index next = AppliedMarkOf(store).applied + 1; next <= wal.last_index();
+  for (Index next = state::AppliedMarkOf(store).applied + 1; next <= wal.last_index();
        next = entries.back()->index() + 1) {
     COPPICE_RETURN_IF_ERROR(wal.Read(next, wal.last_index(), kLogBytesPerRead, entries));
     COPPICE_RETURN_IF_ERROR(node::ReplayEntries(entries, machine));
@@ -60,7 +53,7 @@ Status ApplyWholeLog(const wal::Wal& wal, mvcc::Store& store) {
 // The compaction gets no mvcc::DeleteMark, so the reopened store proves no range unchanged across
 // it: the lost writes may have changed any key.
 Status BumpRevision(mvcc::Store& store, Revision revision) {
-  mvcc::AppliedMark mark = AppliedMarkOf(store);
+  mvcc::AppliedMark mark = state::AppliedMarkOf(store);
   mark.revision = revision;
   std::vector<mvcc::KvEngine::Write> rows = {
       {kMetaFamily, std::string(mvcc::kMetaApplied), mvcc::EncodeApplied(mark)},

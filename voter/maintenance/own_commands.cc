@@ -3,6 +3,7 @@
 #include <algorithm>
 
 #include "common/base/log.h"
+#include "common/state/machine.h"
 #include "etcd/rpc.pb.h"
 
 namespace coppice::voter {
@@ -53,8 +54,7 @@ std::vector<mvcc::Command> OwnCommands::Step(Time now, const Cluster& cluster, c
     }
   }
   if (now < compactor_.NextDeadline()) return commands;
-  Revision revision = 0;
-  env_.store.Visit([&revision](const mvcc::ReadView& view) { revision = view.revision; });
+  const Revision revision = state::AppliedMarkOf(env_.store).revision;
   auto compact = compactor_.Step(now, leads && input.may_compact, revision);
   if (compact) commands.push_back(*std::move(compact));
   return commands;

@@ -20,12 +20,6 @@ constexpr std::size_t kReplayFilesMax = 4;  // in one task of the worker
 constexpr std::size_t kFilesLeftMax = 4;
 constexpr Micros kLosingAfter = 15 * kSecond;
 
-replica::LogPosition AppliedBy(const mvcc::Store& store) {
-  replica::LogPosition applied;
-  store.Visit([&](const mvcc::ReadView& view) { applied = {view.applied, view.term}; });
-  return applied;
-}
-
 // Returns the file's entries that follow `applied`.
 StatusOr<std::vector<EntryPtr>> ReadSpoolFile(io::Disk& disk, const std::string& path,
                                               Index applied) {
@@ -51,7 +45,8 @@ StatusOr<std::vector<EntryPtr>> ReadSpoolFile(io::Disk& disk, const std::string&
 // Applies the file, and removes it.
 Status ReplaySpoolFile(io::Disk& disk, const std::string& path, state::Machine& machine) {
   mvcc::Store& store = machine.store();
-  COPPICE_ASSIGN_OR_RETURN(const auto entries, ReadSpoolFile(disk, path, AppliedBy(store).index));
+  COPPICE_ASSIGN_OR_RETURN(const auto entries,
+                           ReadSpoolFile(disk, path, state::AppliedMarkOf(store).applied));
   COPPICE_RETURN_IF_ERROR(ReplayEntries(entries, machine));
   return disk.Remove(path);
 }
@@ -78,7 +73,8 @@ struct SpoolReplay::Staged {
     LogReplayStop(status);
     stopped = !status.ok();
     stage = Stage::kUnflushed;
-    const replica::LogPosition applied = AppliedBy(*store);
+    const mvcc::AppliedMark mark = state::AppliedMarkOf(*store);
+    const replica::LogPosition applied{mark.applied, mark.term};
     fetched.applied = applied.index;
     fetched.term = applied.term;
   }
@@ -189,7 +185,7 @@ SnapshotProgress SpoolReplay::progress() const {
 Status RecoverSpool(io::Disk& disk, const process::StorePlace& place, mvcc::Store& store,
                     bool replay) {
   const std::string directory = place.spool_path();
-  const Index before = AppliedBy(store).index;
+  const Index before = state::AppliedMarkOf(store).applied;
   const auto names = disk.List(directory);
   if (replay && names.ok() && before == place.taken_at() && before != Index(0)) {
     state::Machine machine(store);
@@ -202,7 +198,7 @@ Status RecoverSpool(io::Disk& disk, const process::StorePlace& place, mvcc::Stor
   }
   RemoveSpool(disk, directory);
   RemoveSpool(disk, place.next_spool_path());
-  const Index after = AppliedBy(store).index;
+  const Index after = state::AppliedMarkOf(store).applied;
   if (after == before) return OkStatus();
   COPPICE_LOG(kInfo, "replayed {} spooled entries", after - before);
   return store.upkeep().Flush();
