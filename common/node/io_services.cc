@@ -41,22 +41,25 @@ IoNode::Options NodeOptions(int index, const IoSettings& settings) {
 
 WatchService::Options WatchOptions(int index, const IoSettings& settings, links::RulesSender& rules,
                                    api::Meter& meter, metrics::Registry& metrics) {
-  return {index,
-          settings.cluster_id,
-          settings.transport.hello.node_id,
-          settings.frontend.edge.listener_defaults,
-          settings.tuning,
-          settings.frontend.server.memory,
-          settings.host,
-          settings.watch_progress_interval,
-          &rules,
-          settings.frontend.load.limits,
-          &meter,
-          settings.events,
-          api::CountCompactedWatches(metrics),
-          settings.watch_memory,
-          [lineage = settings.lineage] { return replica::HistoryName(lineage->Get()); },
-          settings.event_feed};
+  const auto history = [lineage = settings.lineage] {
+    return replica::HistoryName(lineage->Get());
+  };
+  return {.index = index,
+          .edge = {.cluster_id = settings.cluster_id,
+                   .member_id = settings.transport.hello.node_id,
+                   .listener_defaults = settings.frontend.edge.listener_defaults,
+                   .progress_interval = settings.watch_progress_interval,
+                   .memory = settings.frontend.server.memory,
+                   .rate_limits = settings.frontend.load.limits,
+                   .meter = &meter,
+                   .events = settings.events,
+                   .watch_memory = settings.watch_memory,
+                   .history = history},
+          .tuning = settings.tuning,
+          .host = settings.host,
+          .rules = &rules,
+          .on_compacted = api::CountCompactedWatches(metrics),
+          .feed = settings.event_feed};
 }
 
 // Of the time, what reads must leave. Writes come first at a voter, and all rounds of the cluster

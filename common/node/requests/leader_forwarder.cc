@@ -205,9 +205,7 @@ void LeaderForwarder::GiveUpSilent() {
 }
 
 void LeaderForwarder::Tick() {
-  retired_.erase(std::remove_if(retired_.begin(), retired_.end(),
-                                [](const Retired& old) { return old.backend->outstanding() == 0; }),
-                 retired_.end());
+  std::erase_if(retired_, [](const Retired& old) { return old.backend->outstanding() == 0; });
   // After a pause of this process, what others said meanwhile may be unread.
   if (loop_.now() - tick_at_ < kTick) GiveUpSilent();
   bool more = Expire(loop_.now());

@@ -92,6 +92,11 @@ class PendingRequests {
 using EncodeResult = void (*)(const api::ResponseHeader& header, const mvcc::CommandResult& result,
                               std::string& out);
 
+inline void EncodeNoResult(const api::ResponseHeader& header, const mvcc::CommandResult& /*result*/,
+                           std::string& out) {
+  api::EncodeHeaderOnly(header, out);
+}
+
 struct PendingWrite {
   std::unique_ptr<api::Replier> replier;  // holds what the request's views point to
   api::Request request;                   // in case it goes elsewhere

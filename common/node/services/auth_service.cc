@@ -13,11 +13,6 @@
 namespace coppice::node {
 namespace {
 
-void EncodeAuthResult(const api::ResponseHeader& header, const mvcc::CommandResult& /*result*/,
-                      std::string& out) {
-  api::EncodeHeaderOnly(header, out);
-}
-
 // Returns the hash that a change of password would replace. Empty for any other change.
 std::string CurrentHash(const auth::Rules& rules, const auth::Change& change) {
   if (change.kind != auth::Change::Kind::kSetPassword) return {};
@@ -175,7 +170,7 @@ void AuthService::KeepPassword(const api::Request& request, const auth::Change& 
 
 void AuthService::Propose(const api::Request& request, const auth::Change& change,
                           std::unique_ptr<api::Replier> replier) {
-  state_.Write(request, auth::EncodeChange(change), EncodeAuthResult, std::move(replier));
+  state_.Write(request, auth::EncodeChange(change), EncodeNoResult, std::move(replier));
 }
 
 }  // namespace coppice::node

@@ -31,11 +31,6 @@ void EncodeTxnResult(const api::ResponseHeader& header, const mvcc::CommandResul
   api::EncodeTxn(header, std::get<mvcc::TxnResult>(result.value), out);
 }
 
-void EncodeCompactResult(const api::ResponseHeader& header, const mvcc::CommandResult& /*result*/,
-                         std::string& out) {
-  api::EncodeHeaderOnly(header, out);
-}
-
 // The highest revision that a range names, in any branch; 0 if none does.
 Revision NamedRevision(const mvcc::TxnOp& txn) {
   Revision revision = 0;
@@ -128,7 +123,7 @@ void KvService::Compact(const api::Request& request, std::unique_ptr<api::Replie
     }
     replier = std::make_unique<PhysicalReplier>(state_.core(), std::move(replier));
   }
-  state_.Write(request, parsed.op, EncodeCompactResult, std::move(replier));
+  state_.Write(request, parsed.op, EncodeNoResult, std::move(replier));
 }
 
 }  // namespace coppice::node

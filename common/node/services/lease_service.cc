@@ -27,11 +27,6 @@ void EncodeGrant(const api::ResponseHeader& header, const mvcc::CommandResult& r
   api::EncodeLease(header, lease.id, lease.ttl, out);
 }
 
-void EncodeRevoke(const api::ResponseHeader& header, const mvcc::CommandResult& /*result*/,
-                  std::string& out) {
-  api::EncodeHeaderOnly(header, out);
-}
-
 // Linearizable, whatever the client asked for: other answers about leases do harm.
 api::Request Strict(const api::Request& request) {
   api::Request strict = request;
@@ -120,7 +115,7 @@ void LeaseService::Grant(const api::Request& request, const pb::LeaseGrantReques
 
 void LeaseService::Revoke(const api::Request& request, const pb::LeaseRevokeRequest& parsed,
                           std::unique_ptr<api::Replier> replier) {
-  state_.Write(request, mvcc::LeaseRevokeOp{.id = parsed.id()}, EncodeRevoke, std::move(replier));
+  state_.Write(request, mvcc::LeaseRevokeOp{.id = parsed.id()}, EncodeNoResult, std::move(replier));
 }
 
 void LeaseService::KeepAlive(const api::Request& request, const pb::LeaseKeepAliveRequest& parsed,

@@ -21,20 +21,10 @@ constexpr std::size_t kClosedAtOnce = 2000;      // subscriptions: about 1 ms
 
 api::WatchEdgeOptions EdgeOptions(const WatchService::Options& options, StateAccess& state,
                                   std::function<void()> wake, std::function<void()> refresh) {
-  api::WatchEdgeOptions out;
-  out.cluster_id = options.cluster_id;
-  out.member_id = options.member_id;
-  out.listener_defaults = options.listener_defaults;
-  out.progress_interval = options.progress_interval;
-  out.memory = options.memory;
-  out.events = options.events;
-  out.watch_memory = options.watch_memory;
+  api::WatchEdgeOptions out = options.edge;
   out.response_bytes_max = options.tuning.watch_response_bytes;
   out.authenticator = &state.authenticator();
   out.marks = &state.marks();
-  out.rate_limits = options.rate_limits;
-  out.meter = options.meter;
-  out.history = options.history;
   out.wake_source = std::move(wake);
   out.refresh_source = std::move(refresh);
   return out;
@@ -85,8 +75,8 @@ WatchService::WatchService(io::Loop& loop, Options options, mvcc::Store& store, 
       feed_(options.feed),
       hub_({.step_bytes = kHubStepBytes,
             .proof_work = options.tuning.watch_proof_work,
-            .memory = options.events,
-            .watch_memory = options.watch_memory,
+            .memory = options.edge.events,
+            .watch_memory = options.edge.watch_memory,
             .on_range = std::bind_front(&WatchService::OnRange, this),
             .last_change = std::bind_front(&mvcc::Store::LastChange, &store),
             .on_compacted = options.on_compacted},

@@ -2,9 +2,7 @@
 
 #include <cstdint>
 #include <deque>
-#include <functional>
 #include <memory>
-#include <string>
 #include <unordered_map>
 #include <vector>
 
@@ -33,21 +31,13 @@ class WatchService final : public links::WatchServer,
  public:
   struct Options {
     int index = 0;  // of the loop
-    std::uint64_t cluster_id = 0;
-    std::uint64_t member_id = 0;
-    std::vector<ListenerDefault> listener_defaults;
+    // Without what the service adds: the size of responses, the source, authenticator and marks.
+    api::WatchEdgeOptions edge{};
     Tuning tuning;
-    Budget* memory = nullptr;       // for watch requests that wait; null: not counted
     process::Host* host = nullptr;  // null: of a test whose watchers read no history below the ring
-    Micros progress_interval = 600 * kSecond;  // of progress_notify
-    links::RulesSender* rules = nullptr;       // null: of a test without proxies
-    std::shared_ptr<load::RateLimits> rate_limits{};
-    api::Meter* meter = nullptr;
-    mvcc::EventMemory events{};
+    links::RulesSender* rules = nullptr;  // null: of a test without proxies
     replica::OnCompacted on_compacted{};
-    const mvcc::WatchMemory* watch_memory = nullptr;
-    std::function<std::string()> history{};  // as in api::WatchEdgeOptions
-    std::shared_ptr<EventFeed> feed{};       // ReplicaCore::event_feed
+    std::shared_ptr<EventFeed> feed{};  // ReplicaCore::event_feed
   };
 
   WatchService(io::Loop& loop, Options options, mvcc::Store& store, CorePort& core,
