@@ -60,8 +60,4 @@ void PeerRequest::OnDown(links::Backend& /*backend*/, const Status& reason,
   for (links::Unanswered& each : left) each.replier->Fail(lost);
 }
 
-void PeerRequest::OnNotProposed(links::Backend& /*backend*/, links::Unanswered request) {
-  request.replier->Fail(request.reason);
-}
-
 }  // namespace coppice::voter

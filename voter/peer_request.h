@@ -41,8 +41,6 @@ class PeerRequest final : private api::Node,
   void OnUp(links::Backend& backend) override;
   void OnDown(links::Backend& backend, const Status& reason,
               std::vector<links::Unanswered> left) override;
-  void OnNotProposed(links::Backend& backend, links::Unanswered request) override;
-  void OnFrame(links::Backend& /*backend*/, const io::Frame& /*frame*/) override {}
   void Tell(Time at);
 
   io::Loop& loop_;

@@ -48,11 +48,13 @@ class Backend final : private Link::Observer {
     // The connection is gone (or a dial failed), with what it leaves unanswered.
     virtual void OnDown(Backend& backend, const Status& reason, std::vector<Unanswered> left) = 0;
     // The node refused one without doing it.
-    virtual void OnNotProposed(Backend& backend, Unanswered request) = 0;
+    virtual void OnNotProposed(Backend& /*backend*/, Unanswered request) {
+      request.replier->Fail(request.reason);
+    }
     // An answer came, or its first frame, in `latency`; what it said goes to the replier by itself.
     virtual void OnAnswered(Backend& /*backend*/, Micros /*latency*/) {}
     // kNodeState, kRegistry, kGoAway and the watch frames.
-    virtual void OnFrame(Backend& backend, const io::Frame& frame) = 0;
+    virtual void OnFrame(Backend& /*backend*/, const io::Frame& /*frame*/) {}
   };
 
   Backend(io::Loop& loop, io::Transport& transport, Link::Options address, Observer& observer,

@@ -67,6 +67,7 @@ class LeaderForwarder final : public Forwarder, public links::Backend::Observer 
   };
 
   io::Loop& loop_;
+  io::Timer timer_{loop_};
   io::Transport& transport_;
   Rng rng_;
   const std::function<void(Time)> on_down_;
@@ -84,7 +85,6 @@ class LeaderForwarder final : public Forwarder, public links::Backend::Observer 
   Time unreached_since_ = kNever;
   std::vector<Retired> retired_;
   ParkedRequests<links::Unanswered> waiting_;
-  io::Timer timer_{loop_};
   Time tick_at_ = 0;
 };
 

@@ -108,10 +108,6 @@ void SourceLink::OnDown(links::Backend& backend, const Status& reason,
   turns_.Now();
 }
 
-void SourceLink::OnNotProposed(links::Backend& /*backend*/, links::Unanswered request) {
-  request.replier->Fail(request.reason);
-}
-
 void SourceLink::OnAnswered(links::Backend& /*backend*/, Micros /*latency*/) {
   if (!std::exchange(answered_, true)) turns_.Now();
 }

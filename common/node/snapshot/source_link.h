@@ -60,9 +60,7 @@ class SourceLink final : private links::Backend::Observer, private api::Node {
   void OnUp(links::Backend& backend) override;
   void OnDown(links::Backend& backend, const Status& reason,
               std::vector<links::Unanswered> left) override;
-  void OnNotProposed(links::Backend& backend, links::Unanswered request) override;
   void OnAnswered(links::Backend& backend, Micros latency) override;
-  void OnFrame(links::Backend& /*backend*/, const io::Frame& /*frame*/) override {}
 
   io::Turns& turns_;
   const api::Url url_;

@@ -74,9 +74,8 @@ struct SpoolReplay::Staged {
     stopped = !status.ok();
     stage = Stage::kUnflushed;
     const mvcc::AppliedMark mark = state::AppliedMarkOf(*store);
-    const replica::LogPosition applied{mark.applied, mark.term};
-    fetched.applied = applied.index;
-    fetched.term = applied.term;
+    fetched.applied = mark.applied;
+    fetched.term = mark.term;
   }
 
   void Flush() {
