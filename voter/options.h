@@ -54,6 +54,8 @@ struct VoterOptions {
   std::uint64_t log_entries_kept = 100'000;
   std::uint64_t log_bytes_kept = 256U << 20;  // four times what a learner may have to read again
   std::size_t raft_window_bytes = 64U << 20;  // of the log, kept in memory
+
+  std::string member_dir() const { return data_dir + "/member"; }
 };
 
 }  // namespace coppice::voter

@@ -47,8 +47,8 @@ Voter::Voter(const VoterOptions& options, process::Host& host, process::Storage 
       storage_(std::move(storage)),
       runtime_(host, {host.ThreadsFor(options.flags.threads), /*has_core=*/true,
                       options.flags.memory.client_bytes}),
-      floor_(std::make_unique<process::RulesFloor>(*storage_.disk, options.data_dir + "/member")),
-      mark_(std::make_unique<process::ServedMark>(*storage_.disk, options.data_dir + "/member")) {}
+      floor_(std::make_unique<process::RulesFloor>(*storage_.disk, options.member_dir())),
+      mark_(std::make_unique<process::ServedMark>(*storage_.disk, options.member_dir())) {}
 
 Voter::~Voter() = default;
 
@@ -127,7 +127,7 @@ Status Voter::CheckLog(wal::Wal& wal, mvcc::Store& store, std::optional<BootLog>
 
 StatusOr<raft::BootState> Voter::OpenState(std::unique_ptr<mvcc::Store>& store,
                                            std::unique_ptr<wal::Wal>& wal) {
-  const std::string member = options_.data_dir + "/member";
+  const std::string member = options_.member_dir();
   COPPICE_RETURN_IF_ERROR(process::CheckVoterDirectory(*storage_.disk, options_.data_dir));
   COPPICE_RETURN_IF_ERROR(process::CreateDataDirectory(*storage_.disk, member));
   COPPICE_ASSIGN_OR_RETURN(lock_, storage_.disk->Lock(member + "/lock"));
@@ -197,12 +197,12 @@ Status Voter::SettleMembers(mvcc::Store& store, bool forces, raft::BootState& bo
   }
   if (!stored) boot.configuration = ConfigurationOf(cluster_.members);
   COPPICE_RETURN_IF_ERROR(CheckNotRemoved(boot.configuration));
-  return RecordIdentity(*storage_.disk, options_.data_dir + "/member", cluster_);
+  return RecordIdentity(*storage_.disk, options_.member_dir(), cluster_);
 }
 
 Status Voter::RecoverIdentity(mvcc::Store& store, const raft::BootState& boot) {
   COPPICE_ASSIGN_OR_RETURN(const auto restored,
-                           process::Restored::Load(*storage_.disk, options_.data_dir + "/member"));
+                           process::Restored::Load(*storage_.disk, options_.member_dir()));
   state::Machine machine(store);
   COPPICE_RETURN_IF_ERROR(machine.Load());
   std::vector<replica::Member> hints =

@@ -196,9 +196,9 @@ void Driver::StepFollower(Input input, const voter::RaftDriver::Output& done) {
   shown_.etcd_bytes = figures.space.bytes;
   shown_.etcd_quota_bytes = figures.space.quota_bytes;
   shown_.lag_revisions = std::max<Revision>(figures.etcd_revision - replica_.revision, 0);
-  shown_.barriers = static_cast<std::int64_t>(figures.barriers);
-  shown_.loads = static_cast<std::int64_t>(figures.loads);
-  shown_.writes = static_cast<std::int64_t>(figures.writes);
+  shown_.barriers = static_cast<std::int64_t>(context_.barriers);
+  shown_.loads = static_cast<std::int64_t>(context_.loads);
+  shown_.writes = static_cast<std::int64_t>(context_.writes);
   if (!attached_ && follower_->finished()) follower_.reset();
 }
 

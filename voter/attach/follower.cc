@@ -326,8 +326,7 @@ coppice::AttachStatusResponse Follower::Report() const {
 
 Follower::Figures Follower::figures() const {
   const Replica& replica = context_.replica;
-  Figures figures{
-      .barriers = context_.barriers, .loads = context_.loads, .writes = context_.writes};
+  Figures figures;
   if (replica.mode() >= mvcc::AttachMode::kOwn) return figures;
   figures.connected = session_ && session_->relays() && session_->copier && !cut_off_;
   figures.etcd_revision = replica.revision;

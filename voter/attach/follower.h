@@ -32,9 +32,6 @@ class Follower {
     bool connected = false;
     Micros lag = 0;
     Revision etcd_revision = 0;
-    std::uint64_t barriers = 0;
-    std::uint64_t loads = 0;
-    std::uint64_t writes = 0;
     EtcdSpace space{};
   };
 

@@ -16,10 +16,6 @@
 namespace coppice::voter {
 namespace {
 
-std::string FolderOf(const VoterOptions& options) {
-  return options.data_dir + "/member";
-}
-
 // The folders of `path` that are not there, the innermost first.
 std::vector<std::string> Missing(io::Disk& disk, std::string path) {
   std::vector<std::string> missing;
@@ -43,7 +39,8 @@ std::vector<api::Url> OtherVoterUrls(const VoterOptions& options) {
 // grown. No wait would settle that, because the others may be down or cut off.
 Status CheckMayFoundAlone(const VoterOptions& options, io::Disk& disk) {
   if (!options.rejoin) return OkStatus();
-  COPPICE_ASSIGN_OR_RETURN(const auto restored, process::Restored::Load(disk, FolderOf(options)));
+  COPPICE_ASSIGN_OR_RETURN(const auto restored,
+                           process::Restored::Load(disk, options.member_dir()));
   if (restored.awaits_start()) return OkStatus();
   return MakeStatus(
       StatusCode::kFailedPrecondition,
@@ -60,7 +57,7 @@ StatusOr<bool> FirstStart::IsDue(const VoterOptions& options, io::Disk& disk) {
   COPPICE_ASSIGN_OR_RETURN(const bool joins, HasToJoin(options, disk));
   if (joins) return true;
   COPPICE_ASSIGN_OR_RETURN(const Cluster cluster, ClusterOf(options, disk));
-  const std::string folder = FolderOf(options);
+  const std::string folder = options.member_dir();
   const bool has_log = HasLog(disk, folder);
   COPPICE_ASSIGN_OR_RETURN(const auto found,
                            Directories::Load(disk, folder, {cluster.files_id, cluster.self}));
@@ -77,7 +74,7 @@ StatusOr<bool> FirstStart::IsDue(const VoterOptions& options, io::Disk& disk) {
 
 FirstStart::FirstStart(const VoterOptions& options, process::Host& host, io::Loop& loop,
                        io::Disk& disk)
-    : options_(options), host_(host), loop_(loop), disk_(disk), folder_(FolderOf(options)) {}
+    : options_(options), host_(host), loop_(loop), disk_(disk), folder_(options.member_dir()) {}
 
 FirstStart::~FirstStart() = default;
 
@@ -247,7 +244,8 @@ void FirstStart::RemoveWhatItMade() {
 
 Status PassFirstStart(const VoterOptions& options, process::Host& host, io::Disk& disk) {
   COPPICE_RETURN_IF_ERROR(PrepareDirectories(options, disk));
-  COPPICE_ASSIGN_OR_RETURN(const auto restored, process::Restored::Load(disk, FolderOf(options)));
+  COPPICE_ASSIGN_OR_RETURN(const auto restored,
+                           process::Restored::Load(disk, options.member_dir()));
   if (options.joins && restored.awaits_start()) {
     COPPICE_LOG(kWarn,
                 "ignoring --initial-cluster-state existing: {} was restored from a backup and "

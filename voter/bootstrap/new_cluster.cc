@@ -15,10 +15,6 @@
 namespace coppice::voter {
 namespace {
 
-std::string MemberFolderOf(const VoterOptions& options) {
-  return options.data_dir + "/member";
-}
-
 std::string NamesOf(const std::vector<replica::Member>& members, NodeId except) {
   std::string names;
   for (const replica::Member& member : members) {
@@ -33,7 +29,7 @@ std::string NamesOf(const std::vector<replica::Member>& members, NodeId except) 
 }  // namespace
 
 Status NewCluster::TakeFlag() {
-  const std::string folder = MemberFolderOf(options_);
+  const std::string folder = options_.member_dir();
   const bool on = options_.force_new_cluster;
   COPPICE_ASSIGN_OR_RETURN(forced_, LoadForced(disk_, folder));
   const bool interrupted = forced_.cluster_id != 0 && !forced_.in_log;  // Make completes it
@@ -78,7 +74,7 @@ Status NewCluster::Make(std::uint64_t new_id, Cluster& cluster, raft::BootState&
   COPPICE_RETURN_IF_ERROR(wal.Sync());
   if (forced_.bump > 0) COPPICE_RETURN_IF_ERROR(Bump(wal, store));
   forced_.in_log = true;
-  COPPICE_RETURN_IF_ERROR(SaveForced(disk_, MemberFolderOf(options_), forced_));
+  COPPICE_RETURN_IF_ERROR(SaveForced(disk_, options_.member_dir(), forced_));
   COPPICE_LOG(kWarn,
               "this voter is now the only member of the new cluster {:x}, with its log up to entry "
               "{}. Add other members with `member add`",
@@ -100,7 +96,7 @@ Status NewCluster::Begin(std::uint64_t new_id, const Cluster& cluster,
   forced_.flag_was_on = true;
   if (alone && known->peer_urls == self.peer_urls && !cluster.by_files) {
     COPPICE_LOG(kWarn, "--force-new-cluster has no effect: this voter is the only member already");
-    return SaveForced(disk_, MemberFolderOf(options_), forced_);
+    return SaveForced(disk_, options_.member_dir(), forced_);
   }
   const std::optional<replica::Membership> members = MembersAlone(before, self);
   if (!members) {
@@ -124,7 +120,7 @@ Status NewCluster::Begin(std::uint64_t new_id, const Cluster& cluster,
   forced_.in_log = false;
   forced_.bump = options_.bump_revision;
   forced_.bumped_revision = 0;
-  return SaveForced(disk_, MemberFolderOf(options_), forced_);
+  return SaveForced(disk_, options_.member_dir(), forced_);
 }
 
 // The log is dropped before the revision changes, and never begins at entry 1 again. So whichever
@@ -148,7 +144,7 @@ Status NewCluster::Bump(wal::Wal& wal, mvcc::Store& store) {
   }
   if (forced_.bumped_revision == 0) {
     forced_.bumped_revision = revision + forced_.bump;
-    COPPICE_RETURN_IF_ERROR(SaveForced(disk_, MemberFolderOf(options_), forced_));
+    COPPICE_RETURN_IF_ERROR(SaveForced(disk_, options_.member_dir(), forced_));
   }
   COPPICE_RETURN_IF_ERROR(BumpRevision(store, forced_.bumped_revision));
   COPPICE_LOG(kWarn,

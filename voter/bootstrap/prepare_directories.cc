@@ -18,7 +18,7 @@ namespace {
 
 // Checks that the log in --wal-dir is the one that this data directory was used with.
 Status CheckMovedWal(const VoterOptions& options, io::Disk& disk) {
-  const std::string member = options.data_dir + "/member";
+  const std::string member = options.member_dir();
   COPPICE_ASSIGN_OR_RETURN(const auto expected, Directories::OwnerOf(disk, member));
   if (!expected) return OkStatus();  // The first release kept no such file for a single voter.
   COPPICE_ASSIGN_OR_RETURN(const wal::Owner found, wal::ReadOwner(disk, options.wal_dir));
@@ -64,7 +64,7 @@ Status CheckNewWalDir(const VoterOptions& options, io::Disk& disk) {
 
 // The data is kept, because it may be the best copy left if the other voters are lost meanwhile.
 Status SetOutdatedAside(const VoterOptions& options, io::Disk& disk) {
-  const std::string member = options.data_dir + "/member";
+  const std::string member = options.member_dir();
   const std::string aside = member + ".outdated";
   const auto refuse = [&](const std::string& reason) {
     return MakeStatus(

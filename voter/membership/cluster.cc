@@ -85,7 +85,7 @@ StatusOr<Cluster> RestoredCluster(const VoterOptions& options, process::Joined i
 StatusOr<Cluster> UnrecordedCluster(const VoterOptions& options, io::Disk& disk,
                                     const process::Restored& restored,
                                     const process::Joined& by_flags) {
-  const std::string folder = options.data_dir + "/member";
+  const std::string folder = options.member_dir();
   COPPICE_ASSIGN_OR_RETURN(auto owner, Directories::OwnerOf(disk, folder));
   const bool has_directories = owner.has_value();
   if (!owner) {
@@ -109,7 +109,7 @@ StatusOr<Cluster> UnrecordedCluster(const VoterOptions& options, io::Disk& disk,
 
 StatusOr<Cluster> FoundersCluster(const VoterOptions& options, io::Disk& disk,
                                   const std::optional<process::Joined>& recorded) {
-  const std::string folder = options.data_dir + "/member";
+  const std::string folder = options.member_dir();
   COPPICE_ASSIGN_OR_RETURN(const auto restored, process::Restored::Load(disk, folder));
   process::Joined by_flags =
       process::FounderIdentity(options.initial_cluster, options.cluster_token, options.flags.name);
@@ -151,7 +151,7 @@ bool HasLog(io::Disk& disk, const std::string& folder) {
 }
 
 StatusOr<Cluster> ClusterOf(const VoterOptions& options, io::Disk& disk) {
-  const std::string folder = options.data_dir + "/member";
+  const std::string folder = options.member_dir();
   COPPICE_ASSIGN_OR_RETURN(const Forced forced, LoadForced(disk, folder));
   if (forced.cluster_id != 0) {
     Cluster cluster;
@@ -178,7 +178,7 @@ Status RecordIdentity(io::Disk& disk, const std::string& folder, const Cluster& 
 }
 
 StatusOr<bool> HasToJoin(const VoterOptions& options, io::Disk& disk) {
-  const std::string folder = options.data_dir + "/member";
+  const std::string folder = options.member_dir();
   if ((!options.joins && !options.rejoin) || HasLog(disk, folder)) return false;
   // A running cluster's log must not be applied on top of a backup's keys.
   COPPICE_ASSIGN_OR_RETURN(const auto restored, process::Restored::Load(disk, folder));
@@ -199,7 +199,7 @@ bool LeavesOutdatedDirectory(const VoterOptions& options, io::Disk& disk) {
 
 bool HasIdentity(const VoterOptions& options, io::Disk& disk) {
   if (LeavesOutdatedDirectory(options, disk)) return false;
-  const std::string folder = options.data_dir + "/member";
+  const std::string folder = options.member_dir();
   if (HasLog(disk, folder) || process::NeedsWal(disk, options.data_dir).value_or(false))
     return true;
   // Files that cannot be read are reported when the directory is opened.
