@@ -36,8 +36,7 @@ void IdentifyConfigured(const replica::Registry& registry, NodeId except,
 
 void SendRenewalsOver(io::Connection* connection, const replica::RenewBundle& renewals) {
   if (connection == nullptr || renewals.empty()) return;
-  const std::string bundle = replica::EncodeRenewBundle(renewals);
-  connection->Send({.type = io::FrameType::kRegistryRenew, .stream = {}, .payload = bundle});
+  connection->Send(io::FrameType::kRegistryRenew, replica::EncodeRenewBundle(renewals));
 }
 
 }  // namespace
@@ -323,31 +322,20 @@ void LogTail::OnPartialFrame(links::Link& link) {
 }
 
 bool LogTail::Decode(std::uint64_t link, const io::Frame& frame) {
+  const auto to_sink = [&](auto input, auto decode) {
+    if (!decode(frame.payload, input.message)) return false;
+    Arrive(TailSink::Input(std::move(input)));
+    return true;
+  };
   switch (frame.type) {
-    case io::FrameType::kTailState: {
-      TailSink::State state{link, {}};
-      if (!replica::DecodeTailState(frame.payload, state.message)) return false;
-      Arrive(TailSink::Input(std::move(state)));
-      return true;
-    }
-    case io::FrameType::kTailEntries: {
-      TailSink::Entries entries{link, {}};
-      if (!replica::DecodeTailEntries(frame.payload, entries.message)) return false;
-      Arrive(TailSink::Input(std::move(entries)));
-      return true;
-    }
-    case io::FrameType::kTailBehind: {
-      TailSink::Behind behind{link, {}};
-      if (!replica::DecodeTailBehind(frame.payload, behind.message)) return false;
-      Arrive(TailSink::Input(std::move(behind)));
-      return true;
-    }
-    case io::FrameType::kTailRefused: {
-      TailSink::Refused refused{link, {}};
-      if (!replica::DecodeTailRefused(frame.payload, refused.message)) return false;
-      Arrive(TailSink::Input(std::move(refused)));
-      return true;
-    }
+    case io::FrameType::kTailState:
+      return to_sink(TailSink::State{link, {}}, replica::DecodeTailState);
+    case io::FrameType::kTailEntries:
+      return to_sink(TailSink::Entries{link, {}}, replica::DecodeTailEntries);
+    case io::FrameType::kTailBehind:
+      return to_sink(TailSink::Behind{link, {}}, replica::DecodeTailBehind);
+    case io::FrameType::kTailRefused:
+      return to_sink(TailSink::Refused{link, {}}, replica::DecodeTailRefused);
     case io::FrameType::kReadRoundReply: {
       Reply reply{link, {}};
       if (!replica::DecodeReadRoundReply(frame.payload, reply.message)) return false;
@@ -368,11 +356,7 @@ bool LogTail::Decode(std::uint64_t link, const io::Frame& frame) {
 
 void LogTail::Send(std::uint64_t link, io::FrameType type, std::string_view payload) {
   const auto it = links_.find(link);
-  if (it == links_.end() || it->second->connection() == nullptr) return;
-  io::Frame frame;
-  frame.type = type;
-  frame.payload = payload;
-  it->second->connection()->Send(frame);
+  if (it != links_.end()) it->second->Send(type, payload);
 }
 
 }  // namespace coppice::learner

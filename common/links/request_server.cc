@@ -138,7 +138,7 @@ struct RequestServer::Peer {
   void Cancel(io::StreamId stream);
   void GoAway() {
     owes_echo = connection->peer().connection_class == io::ConnectionClass::kRequest;
-    if (owes_echo) connection->Send({.type = io::FrameType::kGoAway, .stream = {}, .payload = {}});
+    if (owes_echo) connection->Send(io::FrameType::kGoAway, {});
   }
   Lane& LaneOf(std::size_t bytes) {
     return lanes[bytes > io::Reservation::kExemptBytes ? 1 + ByteSemaphore::ClassOf(bytes) : 0];
@@ -419,7 +419,6 @@ RequestServer::RequestServer(io::Loop& loop, api::Node& node, WatchServer* watch
 
 RequestServer::~RequestServer() {
   *alive_ = false;
-  if (timer_ != 0) loop_.Cancel(timer_);
 }
 
 RequestServer::Peer* RequestServer::Find(std::uint64_t connection_id) {
@@ -619,9 +618,8 @@ bool RequestServer::SendPart(Peer& peer, Sending& sending) {
 
 // Looks at the answers that leave in parts, from time to time while there are any.
 void RequestServer::CutSlow() {
-  if (timer_ != 0) return;
-  timer_ = loop_.RunAt(loop_.now() + api::Pace::kInterval, [this] {
-    timer_ = 0;
+  if (timer_.pending()) return;
+  timer_.At(loop_.now() + api::Pace::kInterval, [this] {
     bool any = false;
     for (auto& [id, peer] : peers_) {
       for (auto it = peer->sending.begin(); it != peer->sending.end();) {
@@ -683,8 +681,7 @@ void RequestServer::SendStatus(replica::NodeState state, To to, bool crowded) {
     const bool due = idle ? passed(kIdleTicks, peer->number) : passed(kUnusedTicks, 0);
     const bool changed = std::exchange(peer->told_idle, idle) != idle;
     if (to == To::kAll || changed || due || (!idle && InUse(*peer))) {
-      peer->connection->Send(
-          {.type = io::FrameType::kNodeState, .stream = {}, .payload = idle ? when_idle : usual});
+      peer->connection->Send(io::FrameType::kNodeState, idle ? when_idle : usual);
     }
   }
 }
