@@ -125,11 +125,6 @@ Outcome ConfirmCutover() {
 
 class AttachStatusCommand final : public Command {
  public:
-  std::string name() const override { return "attach status"; }
-  std::string usage() const override { return ""; }
-  std::string summary() const override {
-    return "Shows the attached etcd: mode, lag and last verified hash";
-  }
   void AddFlags(FlagSet& flags) override {
     flags.Bool("direct-use", &direct_use_, "also measure what uses etcd directly; takes 2s");
   }
@@ -146,11 +141,6 @@ class AttachStatusCommand final : public Command {
 
 class AttachCutoverCommand final : public Command {
  public:
-  std::string name() const override { return "attach cutover"; }
-  std::string usage() const override { return ""; }
-  std::string summary() const override {
-    return "Fences the attached etcd and lets Coppice take over; clients stay connected";
-  }
   void AddFlags(FlagSet& flags) override {
     flags.Bool("yes", &yes_, "do not ask for confirmation");
     flags.Bool("force", &force_,
@@ -188,40 +178,37 @@ class AttachCutoverCommand final : public Command {
   bool force_ = false;
 };
 
-class AttachAbortCommand final : public Command {
- public:
-  std::string name() const override { return "attach abort"; }
-  std::string usage() const override { return ""; }
-  std::string summary() const override {
-    return "Aborts a running cutover, so that the cluster goes on following etcd";
+Outcome RunAttachAbort(Context& context, const std::vector<std::string>& arguments) {
+  if (!arguments.empty()) return BadArgs("attach abort takes no argument");
+  coppice::AttachStatusResponse status;
+  if (Outcome failed = GetAttachStatus(context, /*survey=*/false, status)) return failed;
+  const bool pending = CutoverPending(status);
+  if (pending) {
+    coppice::AttachCutoverRequest request;
+    request.set_abort(true);
+    if (Outcome failed = DriveCutover(context, request, status)) return failed;
   }
-  Outcome Run(Context& context, const std::vector<std::string>& arguments) override {
-    if (!arguments.empty()) return BadArgs("attach abort takes no argument");
-    coppice::AttachStatusResponse status;
-    if (Outcome failed = GetAttachStatus(context, /*survey=*/false, status)) return failed;
-    const bool pending = CutoverPending(status);
-    if (pending) {
-      coppice::AttachCutoverRequest request;
-      request.set_abort(true);
-      if (Outcome failed = DriveCutover(context, request, status)) return failed;
-    }
-    if (status.mode() == coppice::AttachStatusResponse::OWN) {
-      return Error("the cutover is complete, and can no longer be aborted");
-    }
-    fmt::print("{}: the mode is {}.\n",
-               pending ? "The cutover is aborted" : "No cutover is running",
-               AttachModeName(status));
-    if (!status.problem().empty()) fmt::print("Problem: {}\n", EscapeControls(status.problem()));
-    return {};
+  if (status.mode() == coppice::AttachStatusResponse::OWN) {
+    return Error("the cutover is complete, and can no longer be aborted");
   }
-};
+  fmt::print("{}: the mode is {}.\n", pending ? "The cutover is aborted" : "No cutover is running",
+             AttachModeName(status));
+  if (!status.problem().empty()) fmt::print("Problem: {}\n", EscapeControls(status.problem()));
+  return {};
+}
 
 }  // namespace
 
 void AddAttachCommands(Commands& out) {
-  out.push_back(std::make_unique<AttachStatusCommand>());
-  out.push_back(std::make_unique<AttachCutoverCommand>());
-  out.push_back(std::make_unique<AttachAbortCommand>());
+  AddCommand<AttachStatusCommand>(
+      out, {"attach status", "", "Shows the attached etcd: mode, lag and last verified hash"});
+  AddCommand<AttachCutoverCommand>(
+      out, {"attach cutover", "",
+            "Fences the attached etcd and lets Coppice take over; clients stay connected"});
+  AddCommand(
+      out,
+      {"attach abort", "", "Aborts a running cutover, so that the cluster goes on following etcd"},
+      RunAttachAbort);
 }
 
 }  // namespace coppice::ctl

@@ -19,67 +19,48 @@ Outcome GrantRootRole(Context& context) {
   return CallAuth(context, Kind::kMutation, &AuthStub::UserGrantRole, grant, granted);
 }
 
-class AuthEnableCommand final : public Command {
- public:
-  std::string name() const override { return "auth enable"; }
-  std::string usage() const override { return ""; }
-  std::string summary() const override {
-    return "Enables authentication; the user root must exist";
+Outcome RunAuthEnable(Context& context, const std::vector<std::string>& arguments) {
+  if (!arguments.empty()) {
+    return BadArgs("auth enable command does not accept any arguments");
   }
-  Outcome Run(Context& context, const std::vector<std::string>& arguments) override {
-    if (!arguments.empty()) {
-      return BadArgs("auth enable command does not accept any arguments");
-    }
-    etcdserverpb::AuthEnableResponse reply;
-    Outcome failed = CallAuth(context, Kind::kMutation, &AuthStub::AuthEnable, {}, reply);
-    if (failed && failed->message == "etcdserver: root user does not have root role") {
-      failed = GrantRootRole(context);
-      if (!failed) failed = CallAuth(context, Kind::kMutation, &AuthStub::AuthEnable, {}, reply);
-    }
-    if (!failed) fmt::print("Authentication Enabled\n");
+  etcdserverpb::AuthEnableResponse reply;
+  Outcome failed = CallAuth(context, Kind::kMutation, &AuthStub::AuthEnable, {}, reply);
+  if (failed && failed->message == "etcdserver: root user does not have root role") {
+    failed = GrantRootRole(context);
+    if (!failed) failed = CallAuth(context, Kind::kMutation, &AuthStub::AuthEnable, {}, reply);
+  }
+  if (!failed) fmt::print("Authentication Enabled\n");
+  return failed;
+}
+
+Outcome RunAuthDisable(Context& context, const std::vector<std::string>& arguments) {
+  if (!arguments.empty()) {
+    return BadArgs("auth disable command does not accept any arguments");
+  }
+  etcdserverpb::AuthDisableResponse reply;
+  Outcome failed = CallAuth(context, Kind::kMutation, &AuthStub::AuthDisable, {}, reply);
+  if (!failed) fmt::print("Authentication Disabled\n");
+  return failed;
+}
+
+Outcome RunAuthStatus(Context& context, const std::vector<std::string>& arguments) {
+  if (!arguments.empty()) {
+    return BadArgs("auth status command does not accept any arguments");
+  }
+  etcdserverpb::AuthStatusResponse reply;
+  if (Outcome failed = CallAuth(context, Kind::kRead, &AuthStub::AuthStatus, {}, reply)) {
     return failed;
   }
-};
-
-class AuthDisableCommand final : public Command {
- public:
-  std::string name() const override { return "auth disable"; }
-  std::string usage() const override { return ""; }
-  std::string summary() const override { return "Disables authentication"; }
-  Outcome Run(Context& context, const std::vector<std::string>& arguments) override {
-    if (!arguments.empty()) {
-      return BadArgs("auth disable command does not accept any arguments");
-    }
-    etcdserverpb::AuthDisableResponse reply;
-    Outcome failed = CallAuth(context, Kind::kMutation, &AuthStub::AuthDisable, {}, reply);
-    if (!failed) fmt::print("Authentication Disabled\n");
-    return failed;
-  }
-};
-
-class AuthStatusCommand final : public Command {
- public:
-  std::string name() const override { return "auth status"; }
-  std::string usage() const override { return ""; }
-  std::string summary() const override { return "Prints whether authentication is enabled"; }
-  Outcome Run(Context& context, const std::vector<std::string>& arguments) override {
-    if (!arguments.empty()) {
-      return BadArgs("auth status command does not accept any arguments");
-    }
-    etcdserverpb::AuthStatusResponse reply;
-    if (Outcome failed = CallAuth(context, Kind::kRead, &AuthStub::AuthStatus, {}, reply)) {
-      return failed;
-    }
-    return context.printer.AuthStatus(reply);
-  }
-};
+  return context.printer.AuthStatus(reply);
+}
 
 }  // namespace
 
 void AddAuthCommands(Commands& out) {
-  out.push_back(std::make_unique<AuthEnableCommand>());
-  out.push_back(std::make_unique<AuthDisableCommand>());
-  out.push_back(std::make_unique<AuthStatusCommand>());
+  AddCommand(out, {"auth enable", "", "Enables authentication; the user root must exist"},
+             RunAuthEnable);
+  AddCommand(out, {"auth disable", "", "Disables authentication"}, RunAuthDisable);
+  AddCommand(out, {"auth status", "", "Prints whether authentication is enabled"}, RunAuthStatus);
 }
 
 }  // namespace coppice::ctl

@@ -47,7 +47,22 @@ void AddConnectionFlags(FlagSet& flags, Options& options) {
   flags.Int("max-recv-bytes", &options.reply_bytes_max, "fail on a larger response");
 }
 
+class FunctionCommand final : public Command {
+ public:
+  explicit FunctionCommand(CommandFunction run) : run_(std::move(run)) {}
+  Outcome Run(Context& context, const std::vector<std::string>& arguments) override {
+    return run_(context, arguments);
+  }
+
+ private:
+  const CommandFunction run_;
+};
+
 }  // namespace
+
+void AddCommand(Commands& out, CommandInfo info, CommandFunction run) {
+  AddCommand<FunctionCommand>(out, std::move(info), std::move(run));
+}
 
 Commands AllCommands() {
   Commands out;
@@ -93,7 +108,7 @@ std::vector<std::string> Subcommands(const Commands& commands, const std::string
   const std::string prefix = ExtendPath(path, "");
   std::vector<std::string> names;
   for (const auto& command : commands) {
-    const std::string full = command->name();
+    const std::string& full = command->name();
     if (!full.starts_with(prefix)) continue;
     std::string name = full.substr(prefix.size(), full.find(' ', prefix.size()) - prefix.size());
     if (std::find(names.begin(), names.end(), name) == names.end())

@@ -44,7 +44,6 @@ class CheckCommand : public Command {
  public:
   explicit CheckCommand(std::string prefix) : prefix_(std::move(prefix)) {}
 
-  std::string usage() const override { return ""; }
   void AddFlags(FlagSet& flags) override {
     flags.Text("load", &workload_, "small (s, the default), medium (m), large (l) or xLarge (xl)");
     flags.Suggest({"small", "medium", "large", "xLarge"});
@@ -148,8 +147,6 @@ class CheckPerfCommand final : public CheckCommand {
  public:
   CheckPerfCommand() : CheckCommand("/etcdctl-check-perf/") {}
 
-  std::string name() const override { return "check perf"; }
-  std::string summary() const override { return "Checks that the cluster sustains a write load"; }
   void AddFlags(FlagSet& flags) override {
     CheckCommand::AddFlags(flags);
     flags.Duration("duration", &duration_, "how long to write (default 60s)");
@@ -185,11 +182,6 @@ class CheckPerfCommand final : public CheckCommand {
 class CheckDatascaleCommand final : public CheckCommand {
  public:
   CheckDatascaleCommand() : CheckCommand("/etcdctl-check-datascale/") {}
-
-  std::string name() const override { return "check datascale"; }
-  std::string summary() const override {
-    return "Measures the memory that the first endpoint needs for a number of keys";
-  }
 
  private:
   Outcome Check(Context& context, client::Client& client, const Workload& workload) override {
@@ -233,8 +225,11 @@ class CheckDatascaleCommand final : public CheckCommand {
 }  // namespace
 
 void AddCheckCommands(Commands& out) {
-  out.push_back(std::make_unique<CheckPerfCommand>());
-  out.push_back(std::make_unique<CheckDatascaleCommand>());
+  AddCommand<CheckPerfCommand>(out,
+                               {"check perf", "", "Checks that the cluster sustains a write load"});
+  AddCommand<CheckDatascaleCommand>(
+      out, {"check datascale", "",
+            "Measures the memory that the first endpoint needs for a number of keys"});
 }
 
 }  // namespace coppice::ctl

@@ -32,9 +32,6 @@ Outcome ListMembers(Context& context, bool linearizable, etcdserverpb::MemberLis
 
 class MemberListCommand final : public Command {
  public:
-  std::string name() const override { return "member list"; }
-  std::string usage() const override { return ""; }
-  std::string summary() const override { return "Lists the cluster's voters and learners"; }
   void AddFlags(FlagSet& flags) override {
     flags.Text("consistency", &consistency_,
                "linearizable (l) or serializable (s); default: the listener's");
@@ -190,11 +187,6 @@ NodeProbes ProbeAsEtcd(const Session& session, const coppice::ClusterStatusRespo
 
 class ClusterCommand final : public Command {
  public:
-  std::string name() const override { return "cluster"; }
-  std::string usage() const override { return ""; }
-  std::string summary() const override {
-    return "Shows all tiers: role, term, revision, lag, staleness, load, upstreams and problems";
-  }
   void AddFlags(FlagSet& flags) override {
     flags.Bool("utilization", &utilization_,
                "print each tier's utilization even if standard error is not a terminal");
@@ -291,8 +283,11 @@ class ClusterCommand final : public Command {
 }  // namespace
 
 void AddClusterCommands(Commands& out) {
-  out.push_back(std::make_unique<MemberListCommand>());
-  out.push_back(std::make_unique<ClusterCommand>());
+  AddCommand<MemberListCommand>(out,
+                                {"member list", "", "Lists the cluster's voters and learners"});
+  AddCommand<ClusterCommand>(
+      out, {"cluster", "",
+            "Shows all tiers: role, term, revision, lag, staleness, load, upstreams and problems"});
 }
 
 }  // namespace coppice::ctl

@@ -1,7 +1,9 @@
 #pragma once
 
+#include <functional>
 #include <memory>
 #include <string>
+#include <utility>
 #include <vector>
 
 #include "client/ctl/exit.h"
@@ -20,13 +22,23 @@ struct Context {
   Printer& printer;
 };
 
-// One verb. Made, given its flags, run once.
+struct CommandInfo {
+  std::string name;   // "put", "endpoint status"
+  std::string usage;  // its arguments
+  std::string summary;
+  // False for help and the like, which ignore the TLS and login settings.
+  bool is_client = true;
+};
+
+// One verb. Made by AddCommand, given its flags, run once.
 class Command {
  public:
   virtual ~Command() = default;
-  virtual std::string name() const = 0;   // "put", "endpoint status"
-  virtual std::string usage() const = 0;  // its arguments
-  virtual std::string summary() const = 0;
+  void Describe(CommandInfo info) { info_ = std::move(info); }
+  const std::string& name() const { return info_.name; }
+  const std::string& usage() const { return info_.usage; }
+  const std::string& summary() const { return info_.summary; }
+  bool is_client() const { return info_.is_client; }
   // The name, followed by a parsed flag that changes which global flags apply.
   virtual std::string variant() const { return name(); }
   virtual void AddFlags(FlagSet&) {}
@@ -36,11 +48,22 @@ class Command {
   // Whether what follows "--" is another program's command line.
   virtual void SetExec(std::vector<std::string>) {}
   virtual bool takes_exec() const { return false; }
-  // False for help and the like, which ignore the TLS and login settings.
-  virtual bool is_client() const { return true; }
+
+ private:
+  CommandInfo info_;
 };
 
 using Commands = std::vector<std::unique_ptr<Command>>;
+
+template <typename Class, typename... Arguments>
+void AddCommand(Commands& out, CommandInfo info, Arguments... arguments) {
+  out.push_back(std::make_unique<Class>(std::move(arguments)...));
+  out.back()->Describe(std::move(info));
+}
+// A command without flags of its own is a function.
+using CommandFunction = std::function<Outcome(Context&, const std::vector<std::string>&)>;
+void AddCommand(Commands& out, CommandInfo info, CommandFunction run);
+
 void AddKvCommands(Commands& out);
 void AddTxnCommand(Commands& out);
 void AddWatchCommand(Commands& out);

@@ -85,21 +85,14 @@ constexpr std::pair<std::string_view, std::string_view> kShellScripts[] = {
     {"fish", kFishScript},
     {"powershell", kPowerShellScript}};
 
-class CompletionCommand final : public Command {
- public:
-  std::string name() const override { return "completion"; }
-  std::string usage() const override { return "bash|zsh|fish|powershell"; }
-  std::string summary() const override { return "Prints a shell's completion script"; }
-  bool is_client() const override { return false; }
-  Outcome Run(Context&, const std::vector<std::string>& arguments) override {
-    for (const auto& [shell, script] : kShellScripts) {
-      if (arguments.size() != 1 || arguments[0] != shell) continue;
-      fmt::print("{}", script);
-      return {};
-    }
-    return Error("completion takes one argument: bash, zsh, fish or powershell");
+Outcome RunCompletion(Context&, const std::vector<std::string>& arguments) {
+  for (const auto& [shell, script] : kShellScripts) {
+    if (arguments.size() != 1 || arguments[0] != shell) continue;
+    fmt::print("{}", script);
+    return {};
   }
-};
+  return Error("completion takes one argument: bash, zsh, fish or powershell");
+}
 
 std::vector<std::string> CommandCandidates(const Commands& commands, const std::string& path) {
   std::vector<std::string> names = Subcommands(commands, path);
@@ -167,7 +160,10 @@ std::vector<std::string> CompleteWord(std::span<const std::string> words,
 }
 
 void AddCompletionCommand(Commands& out) {
-  out.push_back(std::make_unique<CompletionCommand>());
+  AddCommand(out,
+             {"completion", "bash|zsh|fish|powershell", "Prints a shell's completion script",
+              /*is_client=*/false},
+             RunCompletion);
 }
 
 }  // namespace coppice::ctl

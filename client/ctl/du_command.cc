@@ -60,11 +60,6 @@ void PrintDu(const coppice::KeyUsageResponse& reply, const Options& options) {
 
 class DuCommand final : public Command {
  public:
-  std::string name() const override { return "du"; }
-  std::string usage() const override { return "[prefix]"; }
-  std::string summary() const override {
-    return "Shows which key prefixes take the most space and make the most history";
-  }
   void AddFlags(FlagSet& flags) override {
     flags.Int("depth", &depth_,
               "group keys up to this many separators after the prefix (default 1)");
@@ -126,7 +121,9 @@ class DuCommand final : public Command {
 }  // namespace
 
 void AddDuCommand(Commands& out) {
-  out.push_back(std::make_unique<DuCommand>());
+  AddCommand<DuCommand>(
+      out,
+      {"du", "[prefix]", "Shows which key prefixes take the most space and make the most history"});
 }
 
 }  // namespace coppice::ctl

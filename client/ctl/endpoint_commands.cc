@@ -38,7 +38,6 @@ Outcome UseOwnClientUrls(Context& context, etcdserverpb::MemberListResponse& lis
 // The endpoints of an `endpoint` command: those of --endpoints, or with --cluster every member's.
 class EndpointCommand : public Command {
  public:
-  std::string usage() const override { return ""; }
   void AddFlags(FlagSet& flags) override {
     flags.Bool("cluster", &cluster_, "use the client URLs of all voters");
   }
@@ -54,8 +53,6 @@ class EndpointCommand : public Command {
 
 class StatusCommand final : public EndpointCommand {
  public:
-  std::string name() const override { return "endpoint status"; }
-  std::string summary() const override { return "Prints the status of each endpoint"; }
   Outcome Run(Context& context, const std::vector<std::string>&) override {
     Endpoints listed;
     if (Outcome failed = List(context, listed)) return failed;
@@ -85,10 +82,6 @@ class StatusCommand final : public EndpointCommand {
 
 class HealthCommand final : public EndpointCommand {
  public:
-  std::string name() const override { return "endpoint health"; }
-  std::string summary() const override {
-    return "Checks that each endpoint answers a read and has no alarm";
-  }
   Outcome Run(Context& context, const std::vector<std::string>&) override {
     Endpoints listed;
     if (Outcome failed = List(context, listed)) return failed;
@@ -158,8 +151,6 @@ class HealthCommand final : public EndpointCommand {
 
 class HashKvCommand final : public EndpointCommand {
  public:
-  std::string name() const override { return "endpoint hashkv"; }
-  std::string summary() const override { return "Prints the hash of each endpoint's history"; }
   void AddFlags(FlagSet& flags) override {
     EndpointCommand::AddFlags(flags);
     flags.Int("rev", &revision_, "hash up to this revision");
@@ -228,9 +219,11 @@ Outcome ListEndpoints(Context& context, bool cluster, Endpoints& out) {
 }
 
 void AddEndpointCommands(Commands& out) {
-  out.push_back(std::make_unique<StatusCommand>());
-  out.push_back(std::make_unique<HealthCommand>());
-  out.push_back(std::make_unique<HashKvCommand>());
+  AddCommand<StatusCommand>(out, {"endpoint status", "", "Prints the status of each endpoint"});
+  AddCommand<HealthCommand>(
+      out, {"endpoint health", "", "Checks that each endpoint answers a read and has no alarm"});
+  AddCommand<HashKvCommand>(out,
+                            {"endpoint hashkv", "", "Prints the hash of each endpoint's history"});
 }
 
 }  // namespace coppice::ctl

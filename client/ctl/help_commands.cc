@@ -39,41 +39,20 @@ Failure UnknownCommand(const Selection& selection) {
   return Error(fmt::format("unknown command \"{}\" for \"coppicectl\"\n{}", words, advice));
 }
 
-class HelpCommand final : public Command {
- public:
-  std::string name() const override { return "help"; }
-  std::string usage() const override { return "[command]"; }
-  std::string summary() const override { return "Prints the help for a command"; }
-  bool is_client() const override { return false; }
-  Outcome Run(Context&, const std::vector<std::string>& arguments) override {
-    const Commands commands = AllCommands();
-    return PrintHelp(commands, SelectCommand(commands, {}, arguments));
-  }
-};
+Outcome RunHelp(Context&, const std::vector<std::string>& arguments) {
+  const Commands commands = AllCommands();
+  return PrintHelp(commands, SelectCommand(commands, {}, arguments));
+}
 
-class OptionsCommand final : public Command {
- public:
-  std::string name() const override { return "options"; }
-  std::string usage() const override { return ""; }
-  std::string summary() const override { return "Lists the flags that every command accepts"; }
-  bool is_client() const override { return false; }
-  Outcome Run(Context&, const std::vector<std::string>&) override {
-    fmt::print("FLAGS:\n{}", FlagsHelp(nullptr));
-    return {};
-  }
-};
+Outcome RunOptions(Context&, const std::vector<std::string>&) {
+  fmt::print("FLAGS:\n{}", FlagsHelp(nullptr));
+  return {};
+}
 
-class VersionCommand final : public Command {
- public:
-  std::string name() const override { return "version"; }
-  std::string usage() const override { return ""; }
-  std::string summary() const override { return "Prints the version, as does --version"; }
-  bool is_client() const override { return false; }
-  Outcome Run(Context&, const std::vector<std::string>&) override {
-    PrintVersion();
-    return {};
-  }
-};
+Outcome RunVersion(Context&, const std::vector<std::string>&) {
+  PrintVersion();
+  return {};
+}
 
 }  // namespace
 
@@ -101,9 +80,13 @@ void PrintVersion() {
 }
 
 void AddHelpCommands(Commands& out) {
-  out.push_back(std::make_unique<HelpCommand>());
-  out.push_back(std::make_unique<OptionsCommand>());
-  out.push_back(std::make_unique<VersionCommand>());
+  AddCommand(out, {"help", "[command]", "Prints the help for a command", /*is_client=*/false},
+             RunHelp);
+  AddCommand(out,
+             {"options", "", "Lists the flags that every command accepts", /*is_client=*/false},
+             RunOptions);
+  AddCommand(out, {"version", "", "Prints the version, as does --version", /*is_client=*/false},
+             RunVersion);
 }
 
 }  // namespace coppice::ctl

@@ -39,9 +39,6 @@ Outcome StreamRange(Session& session, const etcdserverpb::RangeRequest& request,
 
 class PutCommand final : public Command {
  public:
-  std::string name() const override { return "put"; }
-  std::string usage() const override { return "<key> <value> (without <value>: from stdin)"; }
-  std::string summary() const override { return "Puts the given key into the store"; }
   void AddFlags(FlagSet& flags) override { flags_.Add(flags); }
   Outcome Run(Context& context, const std::vector<std::string>& arguments) override {
     etcdserverpb::PutRequest request;
@@ -57,9 +54,6 @@ class PutCommand final : public Command {
 
 class GetCommand final : public Command {
  public:
-  std::string name() const override { return "get"; }
-  std::string usage() const override { return "<key> [range_end]"; }
-  std::string summary() const override { return "Gets the key or a range of keys"; }
   void AddFlags(FlagSet& flags) override {
     flags_.Add(flags);
     flags.Bool("print-value-only", &values_only_, "leave out the keys (simple output)");
@@ -103,9 +97,6 @@ class GetCommand final : public Command {
 
 class DelCommand final : public Command {
  public:
-  std::string name() const override { return "del"; }
-  std::string usage() const override { return "<key> [range_end]"; }
-  std::string summary() const override { return "Removes the key or a range of keys"; }
   void AddFlags(FlagSet& flags) override { flags_.Add(flags); }
   Outcome Run(Context& context, const std::vector<std::string>& arguments) override {
     etcdserverpb::DeleteRangeRequest request;
@@ -130,9 +121,6 @@ class DelCommand final : public Command {
 
 class CompactionCommand final : public Command {
  public:
-  std::string name() const override { return "compaction"; }
-  std::string usage() const override { return "<revision>"; }
-  std::string summary() const override { return "Compacts the event history"; }
   void AddFlags(FlagSet& flags) override {
     flags.Bool("physical", &physical_,
                "wait until old revisions are removed from the server's disk");
@@ -169,10 +157,11 @@ void AddConsistencyFlags(FlagSet& flags, Options& options) {
 }
 
 void AddKvCommands(Commands& out) {
-  out.push_back(std::make_unique<PutCommand>());
-  out.push_back(std::make_unique<GetCommand>());
-  out.push_back(std::make_unique<DelCommand>());
-  out.push_back(std::make_unique<CompactionCommand>());
+  AddCommand<PutCommand>(out, {"put", "<key> <value> (without <value>: from stdin)",
+                               "Puts the given key into the store"});
+  AddCommand<GetCommand>(out, {"get", "<key> [range_end]", "Gets the key or a range of keys"});
+  AddCommand<DelCommand>(out, {"del", "<key> [range_end]", "Removes the key or a range of keys"});
+  AddCommand<CompactionCommand>(out, {"compaction", "<revision>", "Compacts the event history"});
 }
 
 }  // namespace coppice::ctl

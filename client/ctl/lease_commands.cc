@@ -36,61 +36,46 @@ Failure LeaseFailure(const Failure& failure) {
   return {kExitBadConnection, failure.message};
 }
 
-class GrantCommand final : public Command {
- public:
-  std::string name() const override { return "lease grant"; }
-  std::string usage() const override { return "<ttl in seconds>"; }
-  std::string summary() const override { return "Creates a lease"; }
-  Outcome Run(Context& context, const std::vector<std::string>& arguments) override {
-    if (arguments.size() != 1) return BadArgs("lease grant command needs TTL argument");
-    const std::string_view text = process::TrimValue(arguments[0]);
-    std::int64_t ttl = 0;
-    if (!ParseWhole(text, 10, ttl)) {
-      return BadArgs(
-          fmt::format("bad TTL (strconv.ParseInt: parsing {}: invalid syntax)", Quote(text)));
-    }
-    etcdserverpb::LeaseGrantRequest request;
-    request.set_ttl(ttl);
-    etcdserverpb::LeaseGrantResponse reply;
-    if (Outcome failed = context.session.Call(
-            Kind::kMutation, reply, [&](const Stubs& stubs, grpc::ClientContext& call, auto& out) {
-              return stubs.lease->LeaseGrant(&call, request, &out);
-            })) {
-      if (failed->code == kExitBadConnection) return failed;
-      return Error(fmt::format("failed to grant lease ({})", failed->message));
-    }
-    return context.printer.LeaseGrant(reply);
+Outcome RunLeaseGrant(Context& context, const std::vector<std::string>& arguments) {
+  if (arguments.size() != 1) return BadArgs("lease grant command needs TTL argument");
+  const std::string_view text = process::TrimValue(arguments[0]);
+  std::int64_t ttl = 0;
+  if (!ParseWhole(text, 10, ttl)) {
+    return BadArgs(
+        fmt::format("bad TTL (strconv.ParseInt: parsing {}: invalid syntax)", Quote(text)));
   }
-};
+  etcdserverpb::LeaseGrantRequest request;
+  request.set_ttl(ttl);
+  etcdserverpb::LeaseGrantResponse reply;
+  if (Outcome failed = context.session.Call(
+          Kind::kMutation, reply, [&](const Stubs& stubs, grpc::ClientContext& call, auto& out) {
+            return stubs.lease->LeaseGrant(&call, request, &out);
+          })) {
+    if (failed->code == kExitBadConnection) return failed;
+    return Error(fmt::format("failed to grant lease ({})", failed->message));
+  }
+  return context.printer.LeaseGrant(reply);
+}
 
-class RevokeCommand final : public Command {
- public:
-  std::string name() const override { return "lease revoke"; }
-  std::string usage() const override { return "<lease id>"; }
-  std::string summary() const override { return "Ends a lease and deletes its keys"; }
-  Outcome Run(Context& context, const std::vector<std::string>& arguments) override {
-    if (arguments.size() != 1) return BadArgs("lease revoke command needs 1 argument");
-    std::int64_t id = 0;
-    if (Outcome failed = IdOf(arguments, "revoke", id)) return failed;
-    etcdserverpb::LeaseRevokeRequest request;
-    request.set_id(id);
-    etcdserverpb::LeaseRevokeResponse reply;
-    if (Outcome failed = context.session.Call(
-            Kind::kMutation, reply, [&](const Stubs& stubs, grpc::ClientContext& call, auto& out) {
-              return stubs.lease->LeaseRevoke(&call, request, &out);
-            })) {
-      if (failed->code == kExitBadConnection) return failed;
-      return Error(fmt::format("failed to revoke lease ({})", failed->message));
-    }
-    return context.printer.LeaseRevoke(id, reply);
+Outcome RunLeaseRevoke(Context& context, const std::vector<std::string>& arguments) {
+  if (arguments.size() != 1) return BadArgs("lease revoke command needs 1 argument");
+  std::int64_t id = 0;
+  if (Outcome failed = IdOf(arguments, "revoke", id)) return failed;
+  etcdserverpb::LeaseRevokeRequest request;
+  request.set_id(id);
+  etcdserverpb::LeaseRevokeResponse reply;
+  if (Outcome failed = context.session.Call(
+          Kind::kMutation, reply, [&](const Stubs& stubs, grpc::ClientContext& call, auto& out) {
+            return stubs.lease->LeaseRevoke(&call, request, &out);
+          })) {
+    if (failed->code == kExitBadConnection) return failed;
+    return Error(fmt::format("failed to revoke lease ({})", failed->message));
   }
-};
+  return context.printer.LeaseRevoke(id, reply);
+}
 
 class TimeToLiveCommand final : public Command {
  public:
-  std::string name() const override { return "lease timetolive"; }
-  std::string usage() const override { return "<lease id>"; }
-  std::string summary() const override { return "Says how much time a lease has left"; }
   void AddFlags(FlagSet& flags) override { flags.Bool("keys", &keys_, "get its keys too"); }
   Outcome Run(Context& context, const std::vector<std::string>& arguments) override {
     etcdserverpb::LeaseTimeToLiveRequest request;
@@ -112,22 +97,16 @@ class TimeToLiveCommand final : public Command {
   bool keys_ = false;
 };
 
-class ListCommand final : public Command {
- public:
-  std::string name() const override { return "lease list"; }
-  std::string usage() const override { return ""; }
-  std::string summary() const override { return "Lists all leases"; }
-  Outcome Run(Context& context, const std::vector<std::string>&) override {
-    etcdserverpb::LeaseLeasesResponse reply;
-    if (Outcome failed = context.session.Call(
-            Kind::kRead, reply, [&](const Stubs& stubs, grpc::ClientContext& call, auto& out) {
-              return stubs.lease->LeaseLeases(&call, {}, &out);
-            })) {
-      return LeaseFailure(*failed);
-    }
-    return context.printer.Leases(reply);
+Outcome RunLeaseList(Context& context, const std::vector<std::string>&) {
+  etcdserverpb::LeaseLeasesResponse reply;
+  if (Outcome failed = context.session.Call(
+          Kind::kRead, reply, [&](const Stubs& stubs, grpc::ClientContext& call, auto& out) {
+            return stubs.lease->LeaseLeases(&call, {}, &out);
+          })) {
+    return LeaseFailure(*failed);
   }
-};
+  return context.printer.Leases(reply);
+}
 
 // Renews a lease once, on a stream of its own, and updates `start`. A TTL of 0 means it is gone.
 Renewal RenewLease(Session& session, std::int64_t id, const client::CallOptions& options,
@@ -174,9 +153,6 @@ Renewal RenewWhenDue(Session& session, std::int64_t id, KeepAlive::Start& start)
 
 class KeepAliveCommand final : public Command {
  public:
-  std::string name() const override { return "lease keep-alive"; }
-  std::string usage() const override { return "<lease id>"; }
-  std::string summary() const override { return "Renews a lease, until it is gone"; }
   void AddFlags(FlagSet& flags) override { flags.Bool("once", &once_, "renew it once and end"); }
   Outcome Run(Context& context, const std::vector<std::string>& arguments) override {
     std::int64_t id = 0;
@@ -215,11 +191,14 @@ KeepAlive::Start LeaseStart(const Session& session, const Stubs& stubs) {
 }
 
 void AddLeaseCommands(Commands& out) {
-  out.push_back(std::make_unique<GrantCommand>());
-  out.push_back(std::make_unique<RevokeCommand>());
-  out.push_back(std::make_unique<TimeToLiveCommand>());
-  out.push_back(std::make_unique<ListCommand>());
-  out.push_back(std::make_unique<KeepAliveCommand>());
+  AddCommand(out, {"lease grant", "<ttl in seconds>", "Creates a lease"}, RunLeaseGrant);
+  AddCommand(out, {"lease revoke", "<lease id>", "Ends a lease and deletes its keys"},
+             RunLeaseRevoke);
+  AddCommand<TimeToLiveCommand>(
+      out, {"lease timetolive", "<lease id>", "Says how much time a lease has left"});
+  AddCommand(out, {"lease list", "", "Lists all leases"}, RunLeaseList);
+  AddCommand<KeepAliveCommand>(
+      out, {"lease keep-alive", "<lease id>", "Renews a lease, until it is gone"});
 }
 
 }  // namespace coppice::ctl

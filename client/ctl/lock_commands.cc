@@ -214,9 +214,6 @@ Outcome RunUnderLock(Context& context, const KeptLease& lease, const v3lockpb::L
 
 class LockCommand final : public Command {
  public:
-  std::string name() const override { return "lock"; }
-  std::string usage() const override { return "<lockname> [exec-command arg1 arg2 ...]"; }
-  std::string summary() const override { return "Acquires a named lock"; }
   void AddFlags(FlagSet& flags) override {
     flags.Int("ttl", &ttl_, "seconds after which the lock of a dead holder is free (default 10)");
   }
@@ -256,9 +253,6 @@ class LockCommand final : public Command {
 
 class ElectCommand final : public Command {
  public:
-  std::string name() const override { return "elect"; }
-  std::string usage() const override { return "<election-name> [proposal]"; }
-  std::string summary() const override { return "Observes and participates in leader election"; }
   void AddFlags(FlagSet& flags) override {
     flags.Bool("listen", &listens_, "observe the election", 'l');
   }
@@ -339,8 +333,10 @@ class ElectCommand final : public Command {
 }  // namespace
 
 void AddLockCommands(Commands& out) {
-  out.push_back(std::make_unique<LockCommand>());
-  out.push_back(std::make_unique<ElectCommand>());
+  AddCommand<LockCommand>(
+      out, {"lock", "<lockname> [exec-command arg1 arg2 ...]", "Acquires a named lock"});
+  AddCommand<ElectCommand>(
+      out, {"elect", "<election-name> [proposal]", "Observes and participates in leader election"});
 }
 
 }  // namespace coppice::ctl

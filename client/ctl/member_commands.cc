@@ -50,9 +50,6 @@ Outcome Change(Context& context, const Request& request, Reply& reply,
 
 class MemberAddCommand final : public Command {
  public:
-  std::string name() const override { return "member add"; }
-  std::string usage() const override { return "<name> --peer-urls=<url,url>"; }
-  std::string summary() const override { return "Adds a member; start the voter afterwards"; }
   void AddFlags(FlagSet& flags) override {
     flags.Text("peer-urls", &urls_, "where the other members reach it");
     flags.Bool("learner", &learner_, "it gets a vote once it is promoted");
@@ -92,27 +89,18 @@ class MemberAddCommand final : public Command {
   bool learner_ = false;
 };
 
-class MemberRemoveCommand final : public Command {
- public:
-  std::string name() const override { return "member remove"; }
-  std::string usage() const override { return "<member id>"; }
-  std::string summary() const override { return "Removes a member; its voter exits"; }
-  Outcome Run(Context& context, const std::vector<std::string>& arguments) override {
-    etcdserverpb::MemberRemoveRequest request;
-    std::uint64_t id = 0;
-    if (Outcome failed = MemberOf(arguments, id)) return failed;
-    request.set_id(id);
-    etcdserverpb::MemberRemoveResponse reply;
-    return Change(context, request, reply, &etcdserverpb::Cluster::Stub::MemberRemove,
-                  "removed from", id);
-  }
-};
+Outcome RunMemberRemove(Context& context, const std::vector<std::string>& arguments) {
+  etcdserverpb::MemberRemoveRequest request;
+  std::uint64_t id = 0;
+  if (Outcome failed = MemberOf(arguments, id)) return failed;
+  request.set_id(id);
+  etcdserverpb::MemberRemoveResponse reply;
+  return Change(context, request, reply, &etcdserverpb::Cluster::Stub::MemberRemove, "removed from",
+                id);
+}
 
 class MemberUpdateCommand final : public Command {
  public:
-  std::string name() const override { return "member update"; }
-  std::string usage() const override { return "<member id> --peer-urls=<url,url>"; }
-  std::string summary() const override { return "Updates a member's peer URLs"; }
   void AddFlags(FlagSet& flags) override {
     flags.Text("peer-urls", &urls_, "where the other members reach it from now on");
   }
@@ -131,29 +119,27 @@ class MemberUpdateCommand final : public Command {
   std::string urls_;
 };
 
-class MemberPromoteCommand final : public Command {
- public:
-  std::string name() const override { return "member promote"; }
-  std::string usage() const override { return "<member id>"; }
-  std::string summary() const override { return "Promotes a Raft learner to a voting member"; }
-  Outcome Run(Context& context, const std::vector<std::string>& arguments) override {
-    etcdserverpb::MemberPromoteRequest request;
-    std::uint64_t id = 0;
-    if (Outcome failed = MemberOf(arguments, id)) return failed;
-    request.set_id(id);
-    etcdserverpb::MemberPromoteResponse reply;
-    return Change(context, request, reply, &etcdserverpb::Cluster::Stub::MemberPromote,
-                  "promoted in", id);
-  }
-};
+Outcome RunMemberPromote(Context& context, const std::vector<std::string>& arguments) {
+  etcdserverpb::MemberPromoteRequest request;
+  std::uint64_t id = 0;
+  if (Outcome failed = MemberOf(arguments, id)) return failed;
+  request.set_id(id);
+  etcdserverpb::MemberPromoteResponse reply;
+  return Change(context, request, reply, &etcdserverpb::Cluster::Stub::MemberPromote, "promoted in",
+                id);
+}
 
 }  // namespace
 
 void AddMemberCommands(Commands& out) {
-  out.push_back(std::make_unique<MemberAddCommand>());
-  out.push_back(std::make_unique<MemberRemoveCommand>());
-  out.push_back(std::make_unique<MemberUpdateCommand>());
-  out.push_back(std::make_unique<MemberPromoteCommand>());
+  AddCommand<MemberAddCommand>(out, {"member add", "<name> --peer-urls=<url,url>",
+                                     "Adds a member; start the voter afterwards"});
+  AddCommand(out, {"member remove", "<member id>", "Removes a member; its voter exits"},
+             RunMemberRemove);
+  AddCommand<MemberUpdateCommand>(
+      out, {"member update", "<member id> --peer-urls=<url,url>", "Updates a member's peer URLs"});
+  AddCommand(out, {"member promote", "<member id>", "Promotes a Raft learner to a voting member"},
+             RunMemberPromote);
 }
 
 }  // namespace coppice::ctl

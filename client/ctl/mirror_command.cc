@@ -142,11 +142,6 @@ class Progress {
 // As etcdctl's, except that --prefix without --dest-prefix keeps the prefix with --rev too.
 class MirrorCommand final : public Command {
  public:
-  std::string name() const override { return "make-mirror"; }
-  std::string usage() const override { return "<destination>"; }
-  std::string summary() const override {
-    return "Copies keys, and then each change of them, to another cluster";
-  }
   void AddFlags(FlagSet& flags) override {
     flags.Text("prefix", &rename_.from, "mirror only keys with this prefix");
     flags.Text("dest-prefix", &rename_.to, "replace the prefix with this one at the destination");
@@ -258,7 +253,8 @@ class MirrorCommand final : public Command {
 }  // namespace
 
 void AddMirrorCommand(Commands& out) {
-  out.push_back(std::make_unique<MirrorCommand>());
+  AddCommand<MirrorCommand>(out, {"make-mirror", "<destination>",
+                                  "Copies keys, and then each change of them, to another cluster"});
 }
 
 }  // namespace coppice::ctl

@@ -42,90 +42,70 @@ Outcome ChangeReadLeases(Context& context,
   return {};
 }
 
-class ReadLeaseAddCommand final : public Command {
- public:
-  std::string name() const override { return "read-lease add"; }
-  std::string usage() const override { return "<prefix>"; }
-  std::string summary() const override {
-    return "Lets nodes serve leased reads of a prefix locally; writes to it wait for them";
+Outcome RunReadLeaseAdd(Context& context, const std::vector<std::string>& arguments) {
+  if (arguments.size() != 1) return BadArgs("read-lease add needs one argument, the prefix");
+  if (arguments[0].find('*') != std::string::npos) {
+    fmt::print(
+        stderr,
+        "Warning: the prefix {} matches only keys with a literal *; a prefix needs no wildcard\n",
+        QuoteIfNeeded(arguments[0]));
   }
-  Outcome Run(Context& context, const std::vector<std::string>& arguments) override {
-    if (arguments.size() != 1) return BadArgs("read-lease add needs one argument, the prefix");
-    if (arguments[0].find('*') != std::string::npos) {
-      fmt::print(
-          stderr,
-          "Warning: the prefix {} matches only keys with a literal *; a prefix needs no wildcard\n",
-          QuoteIfNeeded(arguments[0]));
-    }
-    coppice::ReadLeaseAddRequest request;
-    request.set_prefix(arguments[0]);
-    return ChangeReadLeases(context, &AdminStub::ReadLeaseAdd, request,
-                            fmt::format("Read lease prefix {} added", QuoteIfNeeded(arguments[0])));
-  }
-};
+  coppice::ReadLeaseAddRequest request;
+  request.set_prefix(arguments[0]);
+  return ChangeReadLeases(context, &AdminStub::ReadLeaseAdd, request,
+                          fmt::format("Read lease prefix {} added", QuoteIfNeeded(arguments[0])));
+}
 
-class ReadLeaseRemoveCommand final : public Command {
- public:
-  std::string name() const override { return "read-lease remove"; }
-  std::string usage() const override { return "<prefix>"; }
-  std::string summary() const override { return "Ends read leases for a prefix; its keys stay"; }
-  Outcome Run(Context& context, const std::vector<std::string>& arguments) override {
-    if (arguments.size() != 1) return BadArgs("read-lease remove needs one argument, the prefix");
-    coppice::ReadLeaseRemoveRequest request;
-    request.set_prefix(arguments[0]);
-    return ChangeReadLeases(
-        context, &AdminStub::ReadLeaseRemove, request,
-        fmt::format("Read lease prefix {} removed", QuoteIfNeeded(arguments[0])));
-  }
-};
+Outcome RunReadLeaseRemove(Context& context, const std::vector<std::string>& arguments) {
+  if (arguments.size() != 1) return BadArgs("read-lease remove needs one argument, the prefix");
+  coppice::ReadLeaseRemoveRequest request;
+  request.set_prefix(arguments[0]);
+  return ChangeReadLeases(context, &AdminStub::ReadLeaseRemove, request,
+                          fmt::format("Read lease prefix {} removed", QuoteIfNeeded(arguments[0])));
+}
 
-class ReadLeaseDurationCommand final : public Command {
- public:
-  std::string name() const override { return "read-lease duration"; }
-  std::string usage() const override { return "<duration> (from 500ms to 4s)"; }
-  std::string summary() const override { return "Sets the duration of all read leases"; }
-  Outcome Run(Context& context, const std::vector<std::string>& arguments) override {
-    if (arguments.size() != 1) return BadArgs("read-lease duration needs one argument, such as 2s");
-    Micros duration = 0;
-    if (!ParseDuration(process::TrimValue(arguments[0]), duration, kToolDurationMax) ||
-        duration % kMillisecond != 0) {
-      return BadArgs(
-          fmt::format("bad duration {}: expecting whole milliseconds, such as 500ms or 2s",
-                      Quote(arguments[0])));
-    }
-    coppice::ReadLeaseSetDurationRequest request;
-    request.set_duration_ms(duration / kMillisecond);
-    return ChangeReadLeases(
-        context, &AdminStub::ReadLeaseSetDuration, request,
-        fmt::format("Read lease duration set to {}", MillisecondsText(request.duration_ms())));
+Outcome RunReadLeaseDuration(Context& context, const std::vector<std::string>& arguments) {
+  if (arguments.size() != 1) return BadArgs("read-lease duration needs one argument, such as 2s");
+  Micros duration = 0;
+  if (!ParseDuration(process::TrimValue(arguments[0]), duration, kToolDurationMax) ||
+      duration % kMillisecond != 0) {
+    return BadArgs(fmt::format("bad duration {}: expecting whole milliseconds, such as 500ms or 2s",
+                               Quote(arguments[0])));
   }
-};
+  coppice::ReadLeaseSetDurationRequest request;
+  request.set_duration_ms(duration / kMillisecond);
+  return ChangeReadLeases(
+      context, &AdminStub::ReadLeaseSetDuration, request,
+      fmt::format("Read lease duration set to {}", MillisecondsText(request.duration_ms())));
+}
 
-class ReadLeaseListCommand final : public Command {
- public:
-  std::string name() const override { return "read-lease list"; }
-  std::string usage() const override { return ""; }
-  std::string summary() const override {
-    return "Lists the read lease prefixes with their holders and hit rates";
+Outcome RunReadLeaseList(Context& context, const std::vector<std::string>& arguments) {
+  if (!arguments.empty()) return BadArgs("read-lease list takes no argument");
+  coppice::ReadLeaseListResponse reply;
+  if (Outcome failed = CallReadLease(context, Kind::kRead, &AdminStub::ReadLeaseList,
+                                     coppice::ReadLeaseListRequest(), reply)) {
+    return failed;
   }
-  Outcome Run(Context& context, const std::vector<std::string>& arguments) override {
-    if (!arguments.empty()) return BadArgs("read-lease list takes no argument");
-    coppice::ReadLeaseListResponse reply;
-    if (Outcome failed = CallReadLease(context, Kind::kRead, &AdminStub::ReadLeaseList,
-                                       coppice::ReadLeaseListRequest(), reply)) {
-      return failed;
-    }
-    return context.printer.ReadLeases(reply);
-  }
-};
+  return context.printer.ReadLeases(reply);
+}
 
 }  // namespace
 
 void AddReadLeaseCommands(Commands& out) {
-  out.push_back(std::make_unique<ReadLeaseAddCommand>());
-  out.push_back(std::make_unique<ReadLeaseRemoveCommand>());
-  out.push_back(std::make_unique<ReadLeaseDurationCommand>());
-  out.push_back(std::make_unique<ReadLeaseListCommand>());
+  AddCommand(out,
+             {"read-lease add", "<prefix>",
+              "Lets nodes serve leased reads of a prefix locally; writes to it wait for them"},
+             RunReadLeaseAdd);
+  AddCommand(out, {"read-lease remove", "<prefix>", "Ends read leases for a prefix; its keys stay"},
+             RunReadLeaseRemove);
+  AddCommand(out,
+             {"read-lease duration", "<duration> (from 500ms to 4s)",
+              "Sets the duration of all read leases"},
+             RunReadLeaseDuration);
+  AddCommand(
+      out,
+      {"read-lease list", "", "Lists the read lease prefixes with their holders and hit rates"},
+      RunReadLeaseList);
 }
 
 }  // namespace coppice::ctl

@@ -42,73 +42,46 @@ std::string DescribeRange(const std::string& key, const std::string& end) {
   return end.empty() ? "key " + key : "range " + RangeText(key, end);
 }
 
-class RoleAddCommand final : public Command {
- public:
-  std::string name() const override { return "role add"; }
-  std::string usage() const override { return "<role>"; }
-  std::string summary() const override { return "Adds a role"; }
-  Outcome Run(Context& context, const std::vector<std::string>& arguments) override {
-    if (arguments.size() != 1) {
-      return BadArgs("role add command requires role name as its argument");
-    }
-    etcdserverpb::AuthRoleAddRequest request;
-    request.set_name(arguments[0]);
-    return ChangeAuth(context, &AuthStub::RoleAdd, request,
-                      fmt::format("Role {} created", arguments[0]));
+Outcome RunRoleAdd(Context& context, const std::vector<std::string>& arguments) {
+  if (arguments.size() != 1) {
+    return BadArgs("role add command requires role name as its argument");
   }
-};
+  etcdserverpb::AuthRoleAddRequest request;
+  request.set_name(arguments[0]);
+  return ChangeAuth(context, &AuthStub::RoleAdd, request,
+                    fmt::format("Role {} created", arguments[0]));
+}
 
-class RoleDeleteCommand final : public Command {
- public:
-  std::string name() const override { return "role delete"; }
-  std::string usage() const override { return "<role>"; }
-  std::string summary() const override { return "Deletes a role"; }
-  Outcome Run(Context& context, const std::vector<std::string>& arguments) override {
-    if (arguments.size() != 1) {
-      return BadArgs("role delete command requires role name as its argument");
-    }
-    etcdserverpb::AuthRoleDeleteRequest request;
-    request.set_role(arguments[0]);
-    return ChangeAuth(context, &AuthStub::RoleDelete, request,
-                      fmt::format("Role {} deleted", arguments[0]));
+Outcome RunRoleDelete(Context& context, const std::vector<std::string>& arguments) {
+  if (arguments.size() != 1) {
+    return BadArgs("role delete command requires role name as its argument");
   }
-};
+  etcdserverpb::AuthRoleDeleteRequest request;
+  request.set_role(arguments[0]);
+  return ChangeAuth(context, &AuthStub::RoleDelete, request,
+                    fmt::format("Role {} deleted", arguments[0]));
+}
 
-class RoleGetCommand final : public Command {
- public:
-  std::string name() const override { return "role get"; }
-  std::string usage() const override { return "<role>"; }
-  std::string summary() const override { return "Prints a role's permissions"; }
-  Outcome Run(Context& context, const std::vector<std::string>& arguments) override {
-    if (arguments.size() != 1) {
-      return BadArgs("role get command requires role name as its argument");
-    }
-    return ShowRole(context, arguments[0]);
+Outcome RunRoleGet(Context& context, const std::vector<std::string>& arguments) {
+  if (arguments.size() != 1) {
+    return BadArgs("role get command requires role name as its argument");
   }
-};
+  return ShowRole(context, arguments[0]);
+}
 
-class RoleListCommand final : public Command {
- public:
-  std::string name() const override { return "role list"; }
-  std::string usage() const override { return ""; }
-  std::string summary() const override { return "Lists all roles"; }
-  Outcome Run(Context& context, const std::vector<std::string>& arguments) override {
-    if (!arguments.empty()) {
-      return BadArgs("role list command requires no arguments");
-    }
-    etcdserverpb::AuthRoleListResponse reply;
-    if (Outcome failed = CallAuth(context, Kind::kRead, &AuthStub::RoleList, {}, reply)) {
-      return failed;
-    }
-    return context.printer.Roles(reply);
+Outcome RunRoleList(Context& context, const std::vector<std::string>& arguments) {
+  if (!arguments.empty()) {
+    return BadArgs("role list command requires no arguments");
   }
-};
+  etcdserverpb::AuthRoleListResponse reply;
+  if (Outcome failed = CallAuth(context, Kind::kRead, &AuthStub::RoleList, {}, reply)) {
+    return failed;
+  }
+  return context.printer.Roles(reply);
+}
 
 class RoleGrantPermissionCommand final : public Command {
  public:
-  std::string name() const override { return "role grant-permission"; }
-  std::string usage() const override { return "<role> read|write|readwrite <key> [endkey]"; }
-  std::string summary() const override { return "Grants a role access to a key or range"; }
   void AddFlags(FlagSet& flags) override { range_.Add(flags); }
   Outcome Run(Context& context, const std::vector<std::string>& arguments) override {
     if (arguments.size() < 3) {
@@ -138,9 +111,6 @@ class RoleGrantPermissionCommand final : public Command {
 
 class RoleRevokePermissionCommand final : public Command {
  public:
-  std::string name() const override { return "role revoke-permission"; }
-  std::string usage() const override { return "<role> <key> [endkey]"; }
-  std::string summary() const override { return "Revokes a role's access to a key or range"; }
   void AddFlags(FlagSet& flags) override { range_.Add(flags); }
   Outcome Run(Context& context, const std::vector<std::string>& arguments) override {
     if (arguments.size() < 2) {
@@ -165,12 +135,15 @@ class RoleRevokePermissionCommand final : public Command {
 }  // namespace
 
 void AddRoleCommands(Commands& out) {
-  out.push_back(std::make_unique<RoleAddCommand>());
-  out.push_back(std::make_unique<RoleDeleteCommand>());
-  out.push_back(std::make_unique<RoleGetCommand>());
-  out.push_back(std::make_unique<RoleListCommand>());
-  out.push_back(std::make_unique<RoleGrantPermissionCommand>());
-  out.push_back(std::make_unique<RoleRevokePermissionCommand>());
+  AddCommand(out, {"role add", "<role>", "Adds a role"}, RunRoleAdd);
+  AddCommand(out, {"role delete", "<role>", "Deletes a role"}, RunRoleDelete);
+  AddCommand(out, {"role get", "<role>", "Prints a role's permissions"}, RunRoleGet);
+  AddCommand(out, {"role list", "", "Lists all roles"}, RunRoleList);
+  AddCommand<RoleGrantPermissionCommand>(
+      out, {"role grant-permission", "<role> read|write|readwrite <key> [endkey]",
+            "Grants a role access to a key or range"});
+  AddCommand<RoleRevokePermissionCommand>(out, {"role revoke-permission", "<role> <key> [endkey]",
+                                                "Revokes a role's access to a key or range"});
 }
 
 }  // namespace coppice::ctl

@@ -5,7 +5,6 @@
 #include <cstdio>
 #include <filesystem>
 #include <functional>
-#include <memory>
 #include <system_error>
 
 #include "client/ctl/backup_file.h"
@@ -57,9 +56,6 @@ bool IsInside(const std::string& path, const std::string& directory) {
 
 class SaveCommand final : public Command {
  public:
-  std::string name() const override { return "snapshot save"; }
-  std::string usage() const override { return "<filename>"; }
-  std::string summary() const override { return "Saves a backup of all data, in etcd's format"; }
   std::string variant() const override {
     return data_dir_.empty() ? name() : name() + " --data-dir";
   }
@@ -181,9 +177,6 @@ class SaveCommand final : public Command {
 
 class SnapshotStatusCommand final : public Command {
  public:
-  std::string name() const override { return "snapshot status"; }
-  std::string usage() const override { return "<filename>"; }
-  std::string summary() const override { return "Checks a backup, and says what is in it"; }
   void AddFlags(FlagSet& flags) override {
     flags.Text("continued-by", &newer_,
                "print nothing, and fail unless this other backup is a later state of its history");
@@ -225,11 +218,6 @@ class SnapshotStatusCommand final : public Command {
 
 class RestoreCommand final : public Command {
  public:
-  std::string name() const override { return "snapshot restore"; }
-  std::string usage() const override { return "<filename> --data-dir <directory>"; }
-  std::string summary() const override {
-    return "Creates a voter's data directory from an etcd or Coppice backup";
-  }
   void AddFlags(FlagSet& flags) override {
     flags.Text("data-dir", &target_.data_dir,
                "of the voter; missing or empty (default NAME.coppice)");
@@ -349,11 +337,6 @@ bool HasNamespace(Session& session) {
 
 class ExtractCommand final : public Command {
  public:
-  std::string name() const override { return "snapshot extract"; }
-  std::string usage() const override { return "<filename>"; }
-  std::string summary() const override {
-    return "Puts keys from a backup back into a running cluster";
-  }
   void AddFlags(FlagSet& flags) override {
     flags_.Add(flags);
     flags.Bool("replace", &replace_,
@@ -398,10 +381,15 @@ class ExtractCommand final : public Command {
 }  // namespace
 
 void AddSnapshotCommands(Commands& out) {
-  out.push_back(std::make_unique<SaveCommand>());
-  out.push_back(std::make_unique<SnapshotStatusCommand>());
-  out.push_back(std::make_unique<RestoreCommand>());
-  out.push_back(std::make_unique<ExtractCommand>());
+  AddCommand<SaveCommand>(
+      out, {"snapshot save", "<filename>", "Saves a backup of all data, in etcd's format"});
+  AddCommand<SnapshotStatusCommand>(
+      out, {"snapshot status", "<filename>", "Checks a backup, and says what is in it"});
+  AddCommand<RestoreCommand>(out,
+                             {"snapshot restore", "<filename> --data-dir <directory>",
+                              "Creates a voter's data directory from an etcd or Coppice backup"});
+  AddCommand<ExtractCommand>(out, {"snapshot extract", "<filename>",
+                                   "Puts keys from a backup back into a running cluster"});
 }
 
 }  // namespace coppice::ctl

@@ -91,11 +91,6 @@ void ShowTopUntilQuit(Session& session, coppice::TopResponse first, TopView view
 
 class TopCommand final : public Command {
  public:
-  std::string name() const override { return "top"; }
-  std::string usage() const override { return ""; }
-  std::string summary() const override {
-    return "Shows the clients, users and key prefixes that cause the most load";
-  }
   void AddFlags(FlagSet& flags) override {
     flags.Text("sort", &sort_,
                "requests, bytes, time, events, or any: the leader of each first (default any)");
@@ -141,7 +136,8 @@ class TopCommand final : public Command {
 }  // namespace
 
 void AddTopCommand(Commands& out) {
-  out.push_back(std::make_unique<TopCommand>());
+  AddCommand<TopCommand>(
+      out, {"top", "", "Shows the clients, users and key prefixes that cause the most load"});
 }
 
 }  // namespace coppice::ctl

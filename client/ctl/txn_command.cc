@@ -29,11 +29,6 @@ Outcome ReadBlock(std::istream& in, const std::function<Outcome(const std::strin
 
 class TxnCommand final : public Command {
  public:
-  std::string name() const override { return "txn"; }
-  std::string usage() const override {
-    return "(from stdin: compares, success and failure requests, each ended by an empty line)";
-  }
-  std::string summary() const override { return "Processes all the requests in one transaction"; }
   void AddFlags(FlagSet& flags) override {
     flags.Bool("interactive", &interactive_, "prompt for each block", 'i');
   }
@@ -76,7 +71,10 @@ class TxnCommand final : public Command {
 }  // namespace
 
 void AddTxnCommand(Commands& out) {
-  out.push_back(std::make_unique<TxnCommand>());
+  AddCommand<TxnCommand>(
+      out,
+      {"txn", "(from stdin: compares, success and failure requests, each ended by an empty line)",
+       "Processes all the requests in one transaction"});
 }
 
 }  // namespace coppice::ctl

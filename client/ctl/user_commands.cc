@@ -9,9 +9,6 @@ namespace {
 
 class UserAddCommand final : public Command {
  public:
-  std::string name() const override { return "user add"; }
-  std::string usage() const override { return "<name>[:<password>]"; }
-  std::string summary() const override { return "Adds a user"; }
   void AddFlags(FlagSet& flags) override {
     flags.Bool("interactive", &interactive_,
                "prompt twice for the password; false: read it once from stdin (default true)");
@@ -51,27 +48,18 @@ class UserAddCommand final : public Command {
   bool no_password_ = false;
 };
 
-class UserDeleteCommand final : public Command {
- public:
-  std::string name() const override { return "user delete"; }
-  std::string usage() const override { return "<name>"; }
-  std::string summary() const override { return "Deletes a user"; }
-  Outcome Run(Context& context, const std::vector<std::string>& arguments) override {
-    if (arguments.size() != 1) {
-      return BadArgs("user delete command requires user name as its argument");
-    }
-    etcdserverpb::AuthUserDeleteRequest request;
-    request.set_name(arguments[0]);
-    return ChangeAuth(context, &AuthStub::UserDelete, request,
-                      fmt::format("User {} deleted", arguments[0]));
+Outcome RunUserDelete(Context& context, const std::vector<std::string>& arguments) {
+  if (arguments.size() != 1) {
+    return BadArgs("user delete command requires user name as its argument");
   }
-};
+  etcdserverpb::AuthUserDeleteRequest request;
+  request.set_name(arguments[0]);
+  return ChangeAuth(context, &AuthStub::UserDelete, request,
+                    fmt::format("User {} deleted", arguments[0]));
+}
 
 class UserGetCommand final : public Command {
  public:
-  std::string name() const override { return "user get"; }
-  std::string usage() const override { return "<name>"; }
-  std::string summary() const override { return "Prints a user's roles"; }
   void AddFlags(FlagSet& flags) override {
     flags.Bool("detail", &detail_, "print the permissions of each role");
   }
@@ -98,28 +86,19 @@ class UserGetCommand final : public Command {
   bool detail_ = false;
 };
 
-class UserListCommand final : public Command {
- public:
-  std::string name() const override { return "user list"; }
-  std::string usage() const override { return ""; }
-  std::string summary() const override { return "Lists all users"; }
-  Outcome Run(Context& context, const std::vector<std::string>& arguments) override {
-    if (!arguments.empty()) {
-      return BadArgs("user list command requires no arguments");
-    }
-    etcdserverpb::AuthUserListResponse reply;
-    if (Outcome failed = CallAuth(context, Kind::kRead, &AuthStub::UserList, {}, reply)) {
-      return failed;
-    }
-    return context.printer.Users(reply);
+Outcome RunUserList(Context& context, const std::vector<std::string>& arguments) {
+  if (!arguments.empty()) {
+    return BadArgs("user list command requires no arguments");
   }
-};
+  etcdserverpb::AuthUserListResponse reply;
+  if (Outcome failed = CallAuth(context, Kind::kRead, &AuthStub::UserList, {}, reply)) {
+    return failed;
+  }
+  return context.printer.Users(reply);
+}
 
 class UserPasswdCommand final : public Command {
  public:
-  std::string name() const override { return "user passwd"; }
-  std::string usage() const override { return "<name>"; }
-  std::string summary() const override { return "Changes a user's password"; }
   void AddFlags(FlagSet& flags) override {
     flags.Bool("interactive", &interactive_,
                "prompt twice for the password; false: read it once from stdin (default true)");
@@ -142,50 +121,40 @@ class UserPasswdCommand final : public Command {
   bool interactive_ = true;
 };
 
-class UserGrantRoleCommand final : public Command {
- public:
-  std::string name() const override { return "user grant-role"; }
-  std::string usage() const override { return "<user> <role>"; }
-  std::string summary() const override { return "Grants a role to a user"; }
-  Outcome Run(Context& context, const std::vector<std::string>& arguments) override {
-    if (arguments.size() != 2) {
-      return BadArgs("user grant command requires user name and role name as its argument");
-    }
-    etcdserverpb::AuthUserGrantRoleRequest request;
-    request.set_user(arguments[0]);
-    request.set_role(arguments[1]);
-    return ChangeAuth(context, &AuthStub::UserGrantRole, request,
-                      fmt::format("Role {} is granted to user {}", arguments[1], arguments[0]));
+Outcome RunUserGrantRole(Context& context, const std::vector<std::string>& arguments) {
+  if (arguments.size() != 2) {
+    return BadArgs("user grant command requires user name and role name as its argument");
   }
-};
+  etcdserverpb::AuthUserGrantRoleRequest request;
+  request.set_user(arguments[0]);
+  request.set_role(arguments[1]);
+  return ChangeAuth(context, &AuthStub::UserGrantRole, request,
+                    fmt::format("Role {} is granted to user {}", arguments[1], arguments[0]));
+}
 
-class UserRevokeRoleCommand final : public Command {
- public:
-  std::string name() const override { return "user revoke-role"; }
-  std::string usage() const override { return "<user> <role>"; }
-  std::string summary() const override { return "Revokes a role from a user"; }
-  Outcome Run(Context& context, const std::vector<std::string>& arguments) override {
-    if (arguments.size() != 2) {
-      return BadArgs("user revoke-role requires user name and role name as its argument");
-    }
-    etcdserverpb::AuthUserRevokeRoleRequest request;
-    request.set_name(arguments[0]);
-    request.set_role(arguments[1]);
-    return ChangeAuth(context, &AuthStub::UserRevokeRole, request,
-                      fmt::format("Role {} is revoked from user {}", arguments[1], arguments[0]));
+Outcome RunUserRevokeRole(Context& context, const std::vector<std::string>& arguments) {
+  if (arguments.size() != 2) {
+    return BadArgs("user revoke-role requires user name and role name as its argument");
   }
-};
+  etcdserverpb::AuthUserRevokeRoleRequest request;
+  request.set_name(arguments[0]);
+  request.set_role(arguments[1]);
+  return ChangeAuth(context, &AuthStub::UserRevokeRole, request,
+                    fmt::format("Role {} is revoked from user {}", arguments[1], arguments[0]));
+}
 
 }  // namespace
 
 void AddUserCommands(Commands& out) {
-  out.push_back(std::make_unique<UserAddCommand>());
-  out.push_back(std::make_unique<UserDeleteCommand>());
-  out.push_back(std::make_unique<UserGetCommand>());
-  out.push_back(std::make_unique<UserListCommand>());
-  out.push_back(std::make_unique<UserPasswdCommand>());
-  out.push_back(std::make_unique<UserGrantRoleCommand>());
-  out.push_back(std::make_unique<UserRevokeRoleCommand>());
+  AddCommand<UserAddCommand>(out, {"user add", "<name>[:<password>]", "Adds a user"});
+  AddCommand(out, {"user delete", "<name>", "Deletes a user"}, RunUserDelete);
+  AddCommand<UserGetCommand>(out, {"user get", "<name>", "Prints a user's roles"});
+  AddCommand(out, {"user list", "", "Lists all users"}, RunUserList);
+  AddCommand<UserPasswdCommand>(out, {"user passwd", "<name>", "Changes a user's password"});
+  AddCommand(out, {"user grant-role", "<user> <role>", "Grants a role to a user"},
+             RunUserGrantRole);
+  AddCommand(out, {"user revoke-role", "<user> <role>", "Revokes a role from a user"},
+             RunUserRevokeRole);
 }
 
 }  // namespace coppice::ctl

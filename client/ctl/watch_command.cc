@@ -26,9 +26,6 @@ std::string WatchVariable(std::string_view name) {
 // Watches until the server cancels. The client library opens a stream that breaks again.
 class WatchCommand final : public Command {
  public:
-  std::string name() const override { return "watch"; }
-  std::string usage() const override { return "<key> [range_end] [-- command arg1 arg2 ...]"; }
-  std::string summary() const override { return "Watches events on keys or prefixes"; }
   bool takes_exec() const override { return true; }
   void SetExec(std::vector<std::string> words) override { job_.program = std::move(words); }
   void AddFlags(FlagSet& flags) override {
@@ -173,7 +170,8 @@ Outcome WatchJob::Show(Printer& printer, const etcdserverpb::WatchResponse& repl
 }
 
 void AddWatchCommand(Commands& out) {
-  out.push_back(std::make_unique<WatchCommand>());
+  AddCommand<WatchCommand>(out, {"watch", "<key> [range_end] [-- command arg1 arg2 ...]",
+                                 "Watches events on keys or prefixes"});
 }
 
 }  // namespace coppice::ctl

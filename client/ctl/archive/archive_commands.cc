@@ -26,7 +26,6 @@ Failure Damage(std::string verdict, const std::vector<std::string>& causes) {
 // ArchiveCommand is a command whose first argument is an archive's URL.
 class ArchiveCommand : public Command {
  public:
-  std::string usage() const override { return "<url>"; }
   void AddFlags(FlagSet& flags) override { flags_.Add(flags); }
 
  protected:
@@ -45,11 +44,6 @@ class ArchiveCommand : public Command {
 
 class ArchiveStatusCommand final : public ArchiveCommand {
  public:
-  std::string name() const override { return "archive status"; }
-  std::string summary() const override {
-    return "Lists the times that an archive can restore, and its gaps";
-  }
-
   Outcome Run(Context& context, const std::vector<std::string>& arguments) override {
     if (Outcome failed = RequireSimpleOrJson(context.options)) return failed;
     if (Outcome failed = Open(arguments)) return failed;
@@ -109,11 +103,6 @@ class ArchiveStatusCommand final : public ArchiveCommand {
 
 class ArchiveExportCommand final : public ArchiveCommand {
  public:
-  std::string name() const override { return "archive export"; }
-  std::string usage() const override { return "<url> <filename>"; }
-  std::string summary() const override {
-    return "Saves a backup of a moment in an archive; by default, of its last";
-  }
   void AddFlags(FlagSet& flags) override {
     AddTimeFlag(flags, "as-of", &as_of_, "the state at this time");
     flags.Int("rev", &goal_.revision, "the state right after this revision");
@@ -209,11 +198,6 @@ class ArchiveExportCommand final : public ArchiveCommand {
 
 class ArchiveVerifyCommand final : public ArchiveCommand {
  public:
-  std::string name() const override { return "archive verify"; }
-  std::string summary() const override {
-    return "Replays a whole archive, and compares it with the hashes that it records";
-  }
-
   Outcome Run(Context& /*context*/, const std::vector<std::string>& arguments) override {
     if (Outcome failed = Open(arguments)) return failed;
     std::vector<std::string> lost;
@@ -245,9 +229,15 @@ class ArchiveVerifyCommand final : public ArchiveCommand {
 }  // namespace
 
 void AddArchiveCommands(Commands& out) {
-  out.push_back(std::make_unique<ArchiveStatusCommand>());
-  out.push_back(std::make_unique<ArchiveExportCommand>());
-  out.push_back(std::make_unique<ArchiveVerifyCommand>());
+  AddCommand<ArchiveStatusCommand>(
+      out,
+      {"archive status", "<url>", "Lists the times that an archive can restore, and its gaps"});
+  AddCommand<ArchiveExportCommand>(
+      out, {"archive export", "<url> <filename>",
+            "Saves a backup of a moment in an archive; by default, of its last"});
+  AddCommand<ArchiveVerifyCommand>(
+      out, {"archive verify", "<url>",
+            "Replays a whole archive, and compares it with the hashes that it records"});
 }
 
 }  // namespace coppice::ctl

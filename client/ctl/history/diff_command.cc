@@ -1,6 +1,5 @@
 #include <fmt/format.h>
 
-#include <memory>
 #include <nlohmann/json.hpp>
 #include <optional>
 #include <utility>
@@ -18,9 +17,6 @@ constexpr std::size_t kDiffHeldBytes = 8U << 20;
 
 class DiffCommand final : public Command {
  public:
-  std::string name() const override { return "diff"; }
-  std::string usage() const override { return "[key] [range_end] --rev <revision>"; }
-  std::string summary() const override { return "Shows how keys differ from an earlier revision"; }
   void AddFlags(FlagSet& flags) override {
     span_.Add(flags);
     flags.Int("rev", &from_, "the revision to compare from");
@@ -128,7 +124,8 @@ class DiffCommand final : public Command {
 }  // namespace
 
 void AddDiffCommand(Commands& out) {
-  out.push_back(std::make_unique<DiffCommand>());
+  AddCommand<DiffCommand>(out, {"diff", "[key] [range_end] --rev <revision>",
+                                "Shows how keys differ from an earlier revision"});
 }
 
 }  // namespace coppice::ctl

@@ -2,7 +2,6 @@
 
 #include <algorithm>
 #include <deque>
-#include <memory>
 #include <utility>
 
 #include "client/ctl/archive/archived_history.h"
@@ -35,11 +34,6 @@ void ExplainEmptyList(const KeySpan& span, const SummaryFilter& filter, const Op
 
 class HistoryCommand final : public Command {
  public:
-  std::string name() const override { return "history"; }
-  std::string usage() const override { return "[key] [range_end]"; }
-  std::string summary() const override {
-    return "Lists recent revisions, and what each put or deleted";
-  }
   std::string variant() const override {
     return archive_.target.url.empty() ? name() : name() + " --archive";
   }
@@ -265,7 +259,8 @@ class HistoryCommand final : public Command {
 }  // namespace
 
 void AddHistoryCommand(Commands& out) {
-  out.push_back(std::make_unique<HistoryCommand>());
+  AddCommand<HistoryCommand>(out, {"history", "[key] [range_end]",
+                                   "Lists recent revisions, and what each put or deleted"});
 }
 
 }  // namespace coppice::ctl

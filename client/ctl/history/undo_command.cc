@@ -2,7 +2,6 @@
 
 #include <algorithm>
 #include <map>
-#include <memory>
 #include <utility>
 
 #include "client/ctl/history/recovery.h"
@@ -15,13 +14,6 @@ namespace {
 
 class UndoCommand final : public Command {
  public:
-  std::string name() const override { return "undo"; }
-  std::string usage() const override {
-    return "<revision>[..<last revision>] | <time>..<time> [key]";
-  }
-  std::string summary() const override {
-    return "Reverses a revision's puts and deletes, except for keys that have changed since";
-  }
   void AddFlags(FlagSet& flags) override { flags_.Add(flags, &bare_prefix_); }
 
   Outcome Run(Context& context, const std::vector<std::string>& arguments) override {
@@ -168,7 +160,9 @@ class UndoCommand final : public Command {
 }  // namespace
 
 void AddUndoCommand(Commands& out) {
-  out.push_back(std::make_unique<UndoCommand>());
+  AddCommand<UndoCommand>(
+      out, {"undo", "<revision>[..<last revision>] | <time>..<time> [key]",
+            "Reverses a revision's puts and deletes, except for keys that have changed since"});
 }
 
 }  // namespace coppice::ctl
