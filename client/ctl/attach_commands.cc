@@ -45,10 +45,7 @@ AttachResult CallAttachStatus(Context& context, bool survey) {
   if (survey) options.timeout = context.options.command_timeout + kSurveyTime;
   // As a read, a slow survey would be abandoned and started again at the next endpoint.
   return context.session.client().Call<coppice::AttachStatusResponse>(
-      survey ? Kind::kMutation : Kind::kRead, options,
-      [&](const Stubs& stubs, grpc::ClientContext& call, coppice::AttachStatusResponse& out) {
-        return stubs.admin->AttachStatus(&call, request, &out);
-      });
+      survey ? Kind::kMutation : Kind::kRead, options, Unary(&AdminStub::AttachStatus, request));
 }
 
 Outcome GetAttachStatus(Context& context, bool survey, coppice::AttachStatusResponse& status) {
@@ -98,10 +95,7 @@ Outcome AwaitCutover(Context& context, coppice::AttachStatusResponse& status) {
 Outcome DriveCutover(Context& context, const coppice::AttachCutoverRequest& request,
                      coppice::AttachStatusResponse& status) {
   const AttachResult result = context.session.client().Call<coppice::AttachStatusResponse>(
-      Kind::kMutation, context.session.AsFlagsSay(),
-      [&](const Stubs& stubs, grpc::ClientContext& call, coppice::AttachStatusResponse& out) {
-        return stubs.admin->AttachCutover(&call, request, &out);
-      });
+      Kind::kMutation, context.session.AsFlagsSay(), Unary(&AdminStub::AttachCutover, request));
   if (Outcome failed = ReportAttachCall(context, result)) {
     return result.outcome == client::Outcome::kUnknown ? UnknownCutoverOutcome(*failed) : *failed;
   }

@@ -4,23 +4,16 @@
 
 namespace coppice::ctl {
 
-using AuthStub = etcdserverpb::Auth::Stub;
-
 // Calls one method of the Auth service.
 template <typename Request, typename Reply>
-Outcome CallAuth(Context& context, Kind kind,
-                 grpc::Status (AuthStub::*method)(grpc::ClientContext*, const Request&, Reply*),
+Outcome CallAuth(Context& context, Kind kind, UnaryMethod<AuthStub, Request, Reply> method,
                  const Request& request, Reply& reply) {
-  return context.session.Call(kind, reply,
-                              [&](const Stubs& stubs, grpc::ClientContext& call, Reply& out) {
-                                return (*stubs.auth.*method)(&call, request, &out);
-                              });
+  return context.session.Call(kind, reply, Unary(method, request));
 }
 
 // Changes a user or role, and prints the result. `sentence` is the simple format's output.
 template <typename Request, typename Reply>
-Outcome ChangeAuth(Context& context,
-                   grpc::Status (AuthStub::*method)(grpc::ClientContext*, const Request&, Reply*),
+Outcome ChangeAuth(Context& context, UnaryMethod<AuthStub, Request, Reply> method,
                    const Request& request, const std::string& sentence) {
   Reply reply;
   if (Outcome failed = CallAuth(context, Kind::kMutation, method, request, reply)) return failed;

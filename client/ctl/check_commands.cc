@@ -127,10 +127,8 @@ class CheckCommand : public Command {
     for (const std::string& endpoint : context.session.endpoints()) {
       fmt::print("Defragmenting {}\n", Quote(endpoint));
       etcdserverpb::DefragmentResponse reply;
-      const Status status = context.session.CallAt(
-          endpoint, reply, [](const Stubs& stubs, grpc::ClientContext& call, auto& out) {
-            return stubs.maintenance->Defragment(&call, {}, &out);
-          });
+      const Status status =
+          context.session.CallAt(endpoint, reply, Unary(&MaintenanceStub::Defragment));
       if (!status.ok()) return Error(Explain(status));
       fmt::print("Defragmented {}\n", Quote(endpoint));
     }

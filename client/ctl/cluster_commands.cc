@@ -21,15 +21,6 @@
 namespace coppice::ctl {
 namespace {
 
-Outcome ListMembers(Context& context, bool linearizable, etcdserverpb::MemberListResponse& reply) {
-  etcdserverpb::MemberListRequest request;
-  request.set_linearizable(linearizable);
-  return context.session.Call(Kind::kRead, reply,
-                              [&](const Stubs& stubs, grpc::ClientContext& call, auto& out) {
-                                return stubs.cluster->MemberList(&call, request, &out);
-                              });
-}
-
 class MemberListCommand final : public Command {
  public:
   void AddFlags(FlagSet& flags) override {
@@ -92,10 +83,7 @@ void ProbeNode(const Session& session, std::uint64_t cluster_id, NodeProbe& prob
   if (probe.row.role() == coppice::Node::PROXY) return ProbeHealth(session, probe);
   coppice::ClusterStatusResponse own;
   const client::CallResult called =
-      session.CallAt(probe.row.client_urls(0), Kind::kRead, own,
-                     [](const Stubs& stubs, grpc::ClientContext& call, auto& out) {
-                       return stubs.admin->ClusterStatus(&call, {}, &out);
-                     });
+      session.CallAt(probe.row.client_urls(0), Kind::kRead, own, Unary(&AdminStub::ClusterStatus));
   // A learner refuses the call until it has the cluster's data.
   if (called.reached && called.status.code() == StatusCode::kUnavailable) {
     return ProbeHealth(session, probe);
@@ -114,10 +102,8 @@ bool FetchReport(Session& session, ui::ClusterReport& report) {
   coppice::ClusterStatusRequest request;
   request.set_report_only(true);
   coppice::ClusterStatusResponse reply;
-  const Outcome failed = session.Call(
-      Kind::kRead, reply, [&](const Stubs& stubs, grpc::ClientContext& call, auto& out) {
-        return stubs.admin->ClusterStatus(&call, request, &out);
-      });
+  const Outcome failed =
+      session.Call(Kind::kRead, reply, Unary(&AdminStub::ClusterStatus, request));
   std::optional<ui::ClusterReport> parsed = failed ? std::nullopt : ui::ParseReport(reply.report());
   if (parsed) report = std::move(*parsed);
   return parsed.has_value();
@@ -165,11 +151,8 @@ Outcome ListAsEtcd(Context& context, coppice::ClusterStatusResponse& status) {
 NodeProbes ProbeAsEtcd(const Session& session, const coppice::ClusterStatusResponse& status) {
   NodeProbes probes = ProbeAll(status, {}, [&session](NodeProbe& probe) {
     etcdserverpb::StatusResponse own;
-    const auto ask = [](const Stubs& stubs, grpc::ClientContext& call, auto& out) {
-      return stubs.maintenance->Status(&call, {}, &out);
-    };
     coppice::Node& row = probe.row;
-    probe.answers = session.CallAt(row.client_urls(0), own, ask).ok();
+    probe.answers = session.CallAt(row.client_urls(0), own, Unary(&MaintenanceStub::Status)).ok();
     row.set_healthy(probe.answers);
     row.set_is_leader(own.leader() == row.id());
     row.set_term(own.raftterm());
@@ -194,12 +177,8 @@ class ClusterCommand final : public Command {
   Outcome Run(Context& context, const std::vector<std::string>&) override {
     coppice::ClusterStatusResponse reply;
     bool unknown = false;
-    Outcome failed = context.session.Call(
-        Kind::kRead, reply, [&](const Stubs& stubs, grpc::ClientContext& call, auto& out) {
-          grpc::Status status = stubs.admin->ClusterStatus(&call, {}, &out);
-          unknown = status.error_code() == grpc::StatusCode::UNIMPLEMENTED;
-          return status;
-        });
+    Outcome failed =
+        context.session.Call(Kind::kRead, reply, Unary(&AdminStub::ClusterStatus), unknown);
     if (failed && unknown) failed = ListAsEtcd(context, reply);
     if (failed && !context.options.credentials.user.empty())
       PrintUnreadyEndpoints(context, *failed);
@@ -254,10 +233,8 @@ class ClusterCommand final : public Command {
 
   static void AddAlarms(Context& context, std::vector<std::string>& problems) {
     etcdserverpb::AlarmResponse alarms;
-    const Outcome failed = context.session.Call(
-        Kind::kRead, alarms, [](const Stubs& stubs, grpc::ClientContext& call, auto& out) {
-          return stubs.maintenance->Alarm(&call, {}, &out);
-        });
+    const Outcome failed =
+        context.session.Call(Kind::kRead, alarms, Unary(&MaintenanceStub::Alarm));
     if (failed) problems.emplace_back("Alarms unknown: \"coppicectl alarm list\" shows the cause.");
     for (const auto& alarm : alarms.alarms()) {
       problems.push_back(fmt::format("Alarm {}: Raised for {:x}.",
@@ -281,6 +258,12 @@ class ClusterCommand final : public Command {
 };
 
 }  // namespace
+
+Outcome ListMembers(Context& context, bool linearizable, etcdserverpb::MemberListResponse& reply) {
+  etcdserverpb::MemberListRequest request;
+  request.set_linearizable(linearizable);
+  return context.session.Call(Kind::kRead, reply, Unary(&ClusterStub::MemberList, request));
+}
 
 void AddClusterCommands(Commands& out) {
   AddCommand<MemberListCommand>(out,

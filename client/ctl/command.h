@@ -88,6 +88,8 @@ void AddRoleCommands(Commands& out);
 void AddCompletionCommand(Commands& out);
 void AddHelpCommands(Commands& out);
 
+Outcome ListMembers(Context& context, bool linearizable, etcdserverpb::MemberListResponse& reply);
+
 struct Endpoints {
   std::vector<std::string> addresses;
   // Members that have no client URL, because they have been down for long or have never run.

@@ -82,13 +82,8 @@ class DuCommand final : public Command {
 
     coppice::KeyUsageResponse reply;
     bool unimplemented = false;
-    Outcome failed = context.session.Call(
-        Kind::kRead, reply,
-        [&](const Stubs& stubs, grpc::ClientContext& call, coppice::KeyUsageResponse& out) {
-          grpc::Status status = stubs.admin->KeyUsage(&call, request, &out);
-          unimplemented = status.error_code() == grpc::StatusCode::UNIMPLEMENTED;
-          return status;
-        });
+    Outcome failed = context.session.Call(Kind::kRead, reply, Unary(&AdminStub::KeyUsage, request),
+                                          unimplemented);
     if (failed && unimplemented) {
       return Error("the server does not support du; it needs Coppice");
     }

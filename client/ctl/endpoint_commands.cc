@@ -17,9 +17,7 @@ constexpr char kNoClientUrl[] = "the member has published no client URL; is it r
 // This replaces them with the members' own. etcd lacks the call, and needs no such correction.
 Outcome UseOwnClientUrls(Context& context, etcdserverpb::MemberListResponse& list) {
   const auto cluster = context.session.client().Call<coppice::ClusterStatusResponse>(
-      Kind::kRead, {}, [](const Stubs& stubs, grpc::ClientContext& call, auto& out) {
-        return stubs.admin->ClusterStatus(&call, {}, &out);
-      });
+      Kind::kRead, {}, Unary(&AdminStub::ClusterStatus));
   if (IsRefusedInNamespace(cluster.status)) {
     return Error(
         "--cluster cannot find the voters: this listener has a namespace; use one without");
@@ -60,11 +58,8 @@ class StatusCommand final : public EndpointCommand {
     std::vector<EndpointStatus> list;
     for (const std::string& endpoint : endpoints) {
       EndpointStatus one{endpoint, {}};
-      const auto result =
-          context.session.CallAt(endpoint, Kind::kRead, one.status,
-                                 [&](const Stubs& stubs, grpc::ClientContext& call, auto& reply) {
-                                   return stubs.maintenance->Status(&call, {}, &reply);
-                                 });
+      const auto result = context.session.CallAt(endpoint, Kind::kRead, one.status,
+                                                 Unary(&MaintenanceStub::Status));
       if (result.login_failed) {
         return context.session.ReportLogin(result, "read the metric coppice_applied_index");
       }
@@ -106,10 +101,7 @@ class HealthCommand final : public EndpointCommand {
     etcdserverpb::RangeResponse reply;
     request.set_key("health");
     const auto begun = std::chrono::steady_clock::now();
-    const Status status = context.session.CallAt(
-        endpoint, reply, [&](const Stubs& stubs, grpc::ClientContext& call, auto& out) {
-          return stubs.kv->Range(&call, request, &out);
-        });
+    const Status status = context.session.CallAt(endpoint, reply, Unary(&KvStub::Range, request));
     const std::chrono::nanoseconds took = std::chrono::steady_clock::now() - begun;
     const bool healthy = status.ok() || status.code() == StatusCode::kPermissionDenied;
     const std::string error = healthy ? DescribeAlarms(context, endpoint) : Explain(status);
@@ -119,10 +111,7 @@ class HealthCommand final : public EndpointCommand {
   // Empty if no alarm is active.
   static std::string DescribeAlarms(Context& context, const std::string& endpoint) {
     etcdserverpb::AlarmResponse reply;
-    const Status status = context.session.CallAt(
-        endpoint, reply, [&](const Stubs& stubs, grpc::ClientContext& call, auto& out) {
-          return stubs.maintenance->Alarm(&call, {}, &out);
-        });
+    const Status status = context.session.CallAt(endpoint, reply, Unary(&MaintenanceStub::Alarm));
     if (!status.ok() && status.code() != StatusCode::kUnimplemented) {
       return "Unable to fetch the alarm list";
     }
@@ -135,10 +124,7 @@ class HealthCommand final : public EndpointCommand {
   // Empty unless the node's status says that it lacks memory.
   static std::string DescribeMemory(Context& context, const std::string& endpoint) {
     etcdserverpb::StatusResponse reply;
-    const Status status = context.session.CallAt(
-        endpoint, reply, [&](const Stubs& stubs, grpc::ClientContext& call, auto& out) {
-          return stubs.maintenance->Status(&call, {}, &out);
-        });
+    const Status status = context.session.CallAt(endpoint, reply, Unary(&MaintenanceStub::Status));
     if (!status.ok()) return "";
     for (const std::string& error : reply.errors()) {
       if (error.starts_with("out of memory")) return "(" + error + ")";
@@ -165,11 +151,8 @@ class HashKvCommand final : public EndpointCommand {
     Outcome worst;
     for (const std::string& endpoint : endpoints) {
       EndpointHash one{endpoint, {}};
-      const auto result =
-          context.session.CallAt(endpoint, Kind::kRead, one.hash,
-                                 [&](const Stubs& stubs, grpc::ClientContext& call, auto& reply) {
-                                   return stubs.maintenance->HashKV(&call, request, &reply);
-                                 });
+      const auto result = context.session.CallAt(endpoint, Kind::kRead, one.hash,
+                                                 Unary(&MaintenanceStub::HashKV, request));
       if (result.login_failed) return context.session.Report(result);
       if (result.ok()) {
         list.push_back(std::move(one));
@@ -198,15 +181,8 @@ Outcome ListEndpoints(Context& context, bool cluster, Endpoints& out) {
   out.addresses = context.session.endpoints();
   if (out.addresses.empty()) return BadArgs("--endpoints names none");
   if (!cluster) return {};
-  etcdserverpb::MemberListRequest request;
   etcdserverpb::MemberListResponse reply;
-  request.set_linearizable(true);
-  if (Outcome failed = context.session.Call(
-          Kind::kRead, reply, [&](const Stubs& stubs, grpc::ClientContext& call, auto& members) {
-            return stubs.cluster->MemberList(&call, request, &members);
-          })) {
-    return failed;
-  }
+  if (Outcome failed = ListMembers(context, /*linearizable=*/true, reply)) return failed;
   if (Outcome failed = UseOwnClientUrls(context, reply)) return failed;
   out.addresses.clear();
   for (const auto& member : reply.members()) {

@@ -47,10 +47,8 @@ Outcome RunLeaseGrant(Context& context, const std::vector<std::string>& argument
   etcdserverpb::LeaseGrantRequest request;
   request.set_ttl(ttl);
   etcdserverpb::LeaseGrantResponse reply;
-  if (Outcome failed = context.session.Call(
-          Kind::kMutation, reply, [&](const Stubs& stubs, grpc::ClientContext& call, auto& out) {
-            return stubs.lease->LeaseGrant(&call, request, &out);
-          })) {
+  if (Outcome failed =
+          context.session.Call(Kind::kMutation, reply, Unary(&LeaseStub::LeaseGrant, request))) {
     if (failed->code == kExitBadConnection) return failed;
     return Error(fmt::format("failed to grant lease ({})", failed->message));
   }
@@ -64,10 +62,8 @@ Outcome RunLeaseRevoke(Context& context, const std::vector<std::string>& argumen
   etcdserverpb::LeaseRevokeRequest request;
   request.set_id(id);
   etcdserverpb::LeaseRevokeResponse reply;
-  if (Outcome failed = context.session.Call(
-          Kind::kMutation, reply, [&](const Stubs& stubs, grpc::ClientContext& call, auto& out) {
-            return stubs.lease->LeaseRevoke(&call, request, &out);
-          })) {
+  if (Outcome failed =
+          context.session.Call(Kind::kMutation, reply, Unary(&LeaseStub::LeaseRevoke, request))) {
     if (failed->code == kExitBadConnection) return failed;
     return Error(fmt::format("failed to revoke lease ({})", failed->message));
   }
@@ -84,10 +80,8 @@ class TimeToLiveCommand final : public Command {
     request.set_id(id);
     request.set_keys(keys_);
     etcdserverpb::LeaseTimeToLiveResponse reply;
-    if (Outcome failed = context.session.Call(
-            Kind::kRead, reply, [&](const Stubs& stubs, grpc::ClientContext& call, auto& out) {
-              return stubs.lease->LeaseTimeToLive(&call, request, &out);
-            })) {
+    if (Outcome failed =
+            context.session.Call(Kind::kRead, reply, Unary(&LeaseStub::LeaseTimeToLive, request))) {
       return LeaseFailure(*failed);
     }
     return context.printer.LeaseTimeToLive(reply, keys_);
@@ -99,10 +93,7 @@ class TimeToLiveCommand final : public Command {
 
 Outcome RunLeaseList(Context& context, const std::vector<std::string>&) {
   etcdserverpb::LeaseLeasesResponse reply;
-  if (Outcome failed = context.session.Call(
-          Kind::kRead, reply, [&](const Stubs& stubs, grpc::ClientContext& call, auto& out) {
-            return stubs.lease->LeaseLeases(&call, {}, &out);
-          })) {
+  if (Outcome failed = context.session.Call(Kind::kRead, reply, Unary(&LeaseStub::LeaseLeases))) {
     return LeaseFailure(*failed);
   }
   return context.printer.Leases(reply);

@@ -235,10 +235,7 @@ class LockCommand final : public Command {
     request.set_name(name);
     request.set_lease(lease.id());
     v3lockpb::LockResponse lock;
-    Outcome failed = Await(context, lease.ended(), silent, lock,
-                           [&](const Stubs& stubs, grpc::ClientContext& call, auto& out) {
-                             return stubs.lock->Lock(&call, request, &out);
-                           });
+    Outcome failed = Await(context, lease.ended(), silent, lock, Unary(&LockStub::Lock, request));
     if (lease.lost()) return Error(kLockExpired);
     if (failed) return failed;
     g_held = true;
@@ -276,10 +273,8 @@ class ElectCommand final : public Command {
     request.set_lease(lease.id());
     request.set_value(proposal);
     v3electionpb::CampaignResponse elected;
-    Outcome failed = Await(context, lease.ended(), silent, elected,
-                           [&](const Stubs& stubs, grpc::ClientContext& call, auto& out) {
-                             return stubs.election->Campaign(&call, request, &out);
-                           });
+    Outcome failed =
+        Await(context, lease.ended(), silent, elected, Unary(&ElectionStub::Campaign, request));
     if (lease.lost()) return Error(kElectionExpired);
     if (failed) return failed;
     g_held = true;
@@ -291,9 +286,7 @@ class ElectCommand final : public Command {
   static grpc::Status WhyObserveEnded(Context& context,
                                       const v3electionpb::LeaderRequest& request) {
     const auto result = context.session.client().Call<v3electionpb::LeaderResponse>(
-        Kind::kRead, {}, [&](const Stubs& stubs, grpc::ClientContext& call, auto& out) {
-          return stubs.election->Leader(&call, request, &out);
-        });
+        Kind::kRead, {}, Unary(&ElectionStub::Leader, request));
     const std::string message(MessageOf(result.status));
     if (!result.ok() && message != "election: no leader") {
       return {static_cast<grpc::StatusCode>(result.status.code()), message};

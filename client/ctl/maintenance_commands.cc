@@ -20,9 +20,7 @@ using etcdserverpb::DowngradeRequest;
 
 Outcome CallAlarm(Context& context, const AlarmRequest& request, AlarmResponse& reply) {
   return context.session.Call(request.action() == AlarmRequest::GET ? Kind::kRead : Kind::kMutation,
-                              reply, [&](const Stubs& stubs, grpc::ClientContext& call, auto& out) {
-                                return stubs.maintenance->Alarm(&call, request, &out);
-                              });
+                              reply, Unary(&MaintenanceStub::Alarm, request));
 }
 
 Outcome RunAlarmList(Context& context, const std::vector<std::string>& arguments) {
@@ -61,11 +59,8 @@ class DefragCommand final : public Command {
     for (const std::string& endpoint : endpoints.addresses) {
       etcdserverpb::DefragmentResponse reply;
       const auto begun = std::chrono::steady_clock::now();
-      const auto result =
-          context.session.CallAt(endpoint, Kind::kMutation, reply,
-                                 [](const Stubs& stubs, grpc::ClientContext& call, auto& out) {
-                                   return stubs.maintenance->Defragment(&call, {}, &out);
-                                 });
+      const auto result = context.session.CallAt(endpoint, Kind::kMutation, reply,
+                                                 Unary(&MaintenanceStub::Defragment));
       if (result.login_failed) return context.session.Report(result);
       const std::chrono::nanoseconds took = std::chrono::steady_clock::now() - begun;
       if (result.ok()) {
@@ -90,11 +85,8 @@ Outcome TransferLeadership(Context& context, const std::string& endpoint, std::u
   etcdserverpb::MoveLeaderRequest request;
   request.set_targetid(target);
   etcdserverpb::MoveLeaderResponse reply;
-  const auto result =
-      context.session.CallAt(endpoint, Kind::kMutation, reply,
-                             [&](const Stubs& stubs, grpc::ClientContext& call, auto& out) {
-                               return stubs.maintenance->MoveLeader(&call, request, &out);
-                             });
+  const auto result = context.session.CallAt(endpoint, Kind::kMutation, reply,
+                                             Unary(&MaintenanceStub::MoveLeader, request));
   if (!result.ok()) return context.session.Report(result);
   return context.printer.LeaderMoved(
       fmt::format("Leadership transferred from {:x} to {:x}", leader, target), reply);
@@ -113,10 +105,7 @@ Outcome RunMoveLeader(Context& context, const std::vector<std::string>& argument
   for (const std::string& endpoint : context.session.endpoints()) {
     etcdserverpb::StatusResponse status;
     const auto result =
-        context.session.CallAt(endpoint, Kind::kRead, status,
-                               [](const Stubs& stubs, grpc::ClientContext& call, auto& out) {
-                                 return stubs.maintenance->Status(&call, {}, &out);
-                               });
+        context.session.CallAt(endpoint, Kind::kRead, status, Unary(&MaintenanceStub::Status));
     if (result.login_failed) return context.session.Report(result);
     if (!result.ok()) {
       failed = Error(fmt::format("{}: {}", endpoint, Explain(result.status)));
@@ -140,11 +129,9 @@ Outcome RunDowngrade(DowngradeRequest::DowngradeAction action, Context& context,
     request.set_version(arguments[0]);
   }
   etcdserverpb::DowngradeResponse reply;
-  if (Outcome failed = context.session.Call(
-          action == DowngradeRequest::VALIDATE ? Kind::kRead : Kind::kMutation, reply,
-          [&](const Stubs& stubs, grpc::ClientContext& call, auto& out) {
-            return stubs.maintenance->Downgrade(&call, request, &out);
-          })) {
+  if (Outcome failed =
+          context.session.Call(action == DowngradeRequest::VALIDATE ? Kind::kRead : Kind::kMutation,
+                               reply, Unary(&MaintenanceStub::Downgrade, request))) {
     return failed;
   }
   return context.printer.Downgrade(

@@ -28,13 +28,9 @@ Outcome AddUrls(const std::string& urls, Request& request) {
 // `call` is one of the Cluster stub's methods; `done` what it does, in the past tense.
 template <typename Request, typename Reply>
 Outcome Change(Context& context, const Request& request, Reply& reply,
-               grpc::Status (etcdserverpb::Cluster::Stub::*call)(grpc::ClientContext*,
-                                                                 const Request&, Reply*),
-               std::string_view done, [[maybe_unused]] std::uint64_t id) {
-  if (Outcome failed = context.session.Call(
-          Kind::kMutation, reply, [&](const Stubs& stubs, grpc::ClientContext& attempt, auto& out) {
-            return (stubs.cluster.get()->*call)(&attempt, request, &out);
-          })) {
+               UnaryMethod<ClusterStub, Request, Reply> call, std::string_view done,
+               [[maybe_unused]] std::uint64_t id) {
+  if (Outcome failed = context.session.Call(Kind::kMutation, reply, Unary(call, request))) {
     return failed;
   }
   const auto sentence = [&](std::uint64_t member) {
@@ -61,7 +57,7 @@ class MemberAddCommand final : public Command {
     if (Outcome failed = AddUrls(urls_, request)) return failed;
     request.set_islearner(learner_);
     etcdserverpb::MemberAddResponse reply;
-    if (Outcome failed = Change(context, request, reply, &etcdserverpb::Cluster::Stub::MemberAdd,
+    if (Outcome failed = Change(context, request, reply, &ClusterStub::MemberAdd,
                                 learner_ ? "added as learner to" : "added to", 0)) {
       return failed;
     }
@@ -95,8 +91,7 @@ Outcome RunMemberRemove(Context& context, const std::vector<std::string>& argume
   if (Outcome failed = MemberOf(arguments, id)) return failed;
   request.set_id(id);
   etcdserverpb::MemberRemoveResponse reply;
-  return Change(context, request, reply, &etcdserverpb::Cluster::Stub::MemberRemove, "removed from",
-                id);
+  return Change(context, request, reply, &ClusterStub::MemberRemove, "removed from", id);
 }
 
 class MemberUpdateCommand final : public Command {
@@ -111,8 +106,7 @@ class MemberUpdateCommand final : public Command {
     if (Outcome failed = AddUrls(urls_, request)) return failed;
     request.set_id(id);
     etcdserverpb::MemberUpdateResponse reply;
-    return Change(context, request, reply, &etcdserverpb::Cluster::Stub::MemberUpdate, "updated in",
-                  id);
+    return Change(context, request, reply, &ClusterStub::MemberUpdate, "updated in", id);
   }
 
  private:
@@ -125,8 +119,7 @@ Outcome RunMemberPromote(Context& context, const std::vector<std::string>& argum
   if (Outcome failed = MemberOf(arguments, id)) return failed;
   request.set_id(id);
   etcdserverpb::MemberPromoteResponse reply;
-  return Change(context, request, reply, &etcdserverpb::Cluster::Stub::MemberPromote, "promoted in",
-                id);
+  return Change(context, request, reply, &ClusterStub::MemberPromote, "promoted in", id);
 }
 
 }  // namespace

@@ -10,34 +10,19 @@
 namespace coppice::ctl {
 namespace {
 
-using AdminStub = coppice::Admin::Stub;
-
-template <typename Request, typename Reply>
-Outcome CallReadLease(Context& context, Kind kind,
-                      grpc::Status (AdminStub::*method)(grpc::ClientContext*, const Request&,
-                                                        Reply*),
-                      const Request& request, Reply& reply) {
+template <typename Reply, typename Fn>
+Outcome CallReadLease(Context& context, Kind kind, Reply& reply, const Fn& call) {
   bool unimplemented = false;
-  Outcome failed = context.session.Call(
-      kind, reply, [&](const Stubs& stubs, grpc::ClientContext& call, Reply& out) {
-        grpc::Status status = (*stubs.admin.*method)(&call, request, &out);
-        unimplemented = status.error_code() == grpc::StatusCode::UNIMPLEMENTED;
-        return status;
-      });
+  Outcome failed = context.session.Call(kind, reply, call, unimplemented);
   if (!failed || !unimplemented) return failed;
   return Error("the server does not have read leases; they need Coppice");
 }
 
 // Changes the list, and prints `sentence` if that succeeds.
-template <typename Request>
-Outcome ChangeReadLeases(Context& context,
-                         grpc::Status (AdminStub::*method)(grpc::ClientContext*, const Request&,
-                                                           coppice::ReadLeaseChangeResponse*),
-                         const Request& request, const std::string& sentence) {
+template <typename Fn>
+Outcome ChangeReadLeases(Context& context, const Fn& call, const std::string& sentence) {
   coppice::ReadLeaseChangeResponse reply;
-  if (Outcome failed = CallReadLease(context, Kind::kMutation, method, request, reply)) {
-    return failed;
-  }
+  if (Outcome failed = CallReadLease(context, Kind::kMutation, reply, call)) return failed;
   fmt::print("{}\n", sentence);
   return {};
 }
@@ -52,7 +37,7 @@ Outcome RunReadLeaseAdd(Context& context, const std::vector<std::string>& argume
   }
   coppice::ReadLeaseAddRequest request;
   request.set_prefix(arguments[0]);
-  return ChangeReadLeases(context, &AdminStub::ReadLeaseAdd, request,
+  return ChangeReadLeases(context, Unary(&AdminStub::ReadLeaseAdd, request),
                           fmt::format("Read lease prefix {} added", QuoteIfNeeded(arguments[0])));
 }
 
@@ -60,7 +45,7 @@ Outcome RunReadLeaseRemove(Context& context, const std::vector<std::string>& arg
   if (arguments.size() != 1) return BadArgs("read-lease remove needs one argument, the prefix");
   coppice::ReadLeaseRemoveRequest request;
   request.set_prefix(arguments[0]);
-  return ChangeReadLeases(context, &AdminStub::ReadLeaseRemove, request,
+  return ChangeReadLeases(context, Unary(&AdminStub::ReadLeaseRemove, request),
                           fmt::format("Read lease prefix {} removed", QuoteIfNeeded(arguments[0])));
 }
 
@@ -75,18 +60,16 @@ Outcome RunReadLeaseDuration(Context& context, const std::vector<std::string>& a
   coppice::ReadLeaseSetDurationRequest request;
   request.set_duration_ms(duration / kMillisecond);
   return ChangeReadLeases(
-      context, &AdminStub::ReadLeaseSetDuration, request,
+      context, Unary(&AdminStub::ReadLeaseSetDuration, request),
       fmt::format("Read lease duration set to {}", MillisecondsText(request.duration_ms())));
 }
 
 Outcome RunReadLeaseList(Context& context, const std::vector<std::string>& arguments) {
   if (!arguments.empty()) return BadArgs("read-lease list takes no argument");
   coppice::ReadLeaseListResponse reply;
-  if (Outcome failed = CallReadLease(context, Kind::kRead, &AdminStub::ReadLeaseList,
-                                     coppice::ReadLeaseListRequest(), reply)) {
-    return failed;
-  }
-  return context.printer.ReadLeases(reply);
+  const Outcome failed =
+      CallReadLease(context, Kind::kRead, reply, Unary(&AdminStub::ReadLeaseList));
+  return failed ? failed : context.printer.ReadLeases(reply);
 }
 
 }  // namespace

@@ -22,9 +22,7 @@ std::string NodeLabel(client::Client& client, const std::string& hex_id, Micros 
   if (hex_id == client::Served().by) return hex_id;  // the server is not Coppice
   const auto cluster = client.Call<coppice::ClusterStatusResponse>(
       Kind::kRead, {.in_session = false, .timeout = timeout, .retry = false},
-      [](const Stubs& stubs, grpc::ClientContext& call, auto& out) {
-        return stubs.admin->ClusterStatus(&call, {}, &out);
-      });
+      Unary(&AdminStub::ClusterStatus));
   for (const coppice::Node& node : cluster.reply.nodes()) {
     if (fmt::format("{:x}", node.id()) != hex_id || node.name().empty()) continue;
     const bool printable = std::all_of(node.name().begin(), node.name().end(),

@@ -6,6 +6,7 @@
 
 #include "client/client.h"
 #include "client/ctl/exit.h"
+#include "client/ctl/unary.h"
 #include "common/base/time.h"
 
 namespace coppice::ctl {
@@ -100,6 +101,15 @@ class Session {
     reply = std::move(result.reply);
     if (Outcome failed = Report(result)) return failed;
     return CheckReplySize(reply);
+  }
+  // Also says whether the server lacks the method.
+  template <typename Reply, typename Fn>
+  Outcome Call(Kind kind, Reply& reply, const Fn& call, bool& unimplemented) {
+    return Call(kind, reply, [&](const Stubs& stubs, grpc::ClientContext& attempt, Reply& out) {
+      grpc::Status status = call(stubs, attempt, out);
+      unimplemented = status.error_code() == grpc::StatusCode::UNIMPLEMENTED;
+      return status;
+    });
   }
   // To this endpoint alone, which need not be one of endpoints(). Thread: any.
   template <typename Reply, typename Fn>

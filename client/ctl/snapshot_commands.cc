@@ -329,9 +329,7 @@ class RestoreCommand final : public Command {
 
 bool HasNamespace(Session& session) {
   const auto cluster = session.client().Call<coppice::ClusterStatusResponse>(
-      Kind::kRead, {}, [](const Stubs& stubs, grpc::ClientContext& call, auto& out) {
-        return stubs.admin->ClusterStatus(&call, {}, &out);
-      });
+      Kind::kRead, {}, Unary(&AdminStub::ClusterStatus));
   return IsRefusedInNamespace(cluster.status);
 }
 

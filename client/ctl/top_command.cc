@@ -20,11 +20,8 @@ constexpr std::size_t kTopPipeRows = 10;
 Outcome CallTop(Session& session, std::stop_token stop, coppice::TopResponse& reply) {
   client::CallOptions options = session.AsFlagsSay();
   options.stop = std::move(stop);
-  auto result = session.client().Call<coppice::TopResponse>(
-      Kind::kRead, options,
-      [](const Stubs& stubs, grpc::ClientContext& call, coppice::TopResponse& out) {
-        return stubs.admin->Top(&call, {}, &out);
-      });
+  auto result =
+      session.client().Call<coppice::TopResponse>(Kind::kRead, options, Unary(&AdminStub::Top));
   if (options.stop.stop_requested()) return {};
   if (result.status.code() == StatusCode::kUnimplemented) {
     return Error("the server does not support top; it needs Coppice");

@@ -120,11 +120,8 @@ Outcome HistoryReader::Refresh() {
   if (!probe.ok()) return Report(probe);
   current_ = probe.reply.header().revision();
   is_coppice_ = probe.served.by != client::Served().by;
-  auto status = client_.Call<etcdserverpb::StatusResponse>(
-      Kind::kRead, {.in_session = false},
-      [](const Stubs& stubs, grpc::ClientContext& call, auto& out) {
-        return stubs.maintenance->Status(&call, {}, &out);
-      });
+  auto status = client_.Call<etcdserverpb::StatusResponse>(Kind::kRead, {.in_session = false},
+                                                           Unary(&MaintenanceStub::Status));
   if (status.ok()) status_ = std::move(status.reply);
   return {};
 }

@@ -36,9 +36,7 @@ std::map<std::uint64_t, MemberUrls> ListMemberUrls(HistoryReader& reader) {
   std::map<std::uint64_t, MemberUrls> members;
   if (reader.is_coppice()) {
     const auto cluster = reader.client().Call<coppice::ClusterStatusResponse>(
-        Kind::kRead, {}, [](const Stubs& stubs, grpc::ClientContext& call, auto& out) {
-          return stubs.admin->ClusterStatus(&call, {}, &out);
-        });
+        Kind::kRead, {}, Unary(&AdminStub::ClusterStatus));
     for (const coppice::Node& node : cluster.reply.nodes()) {
       if (node.role() != coppice::Node::VOTER) continue;
       members[node.id()] = {node.name(), {node.client_urls().begin(), node.client_urls().end()}};
@@ -46,9 +44,7 @@ std::map<std::uint64_t, MemberUrls> ListMemberUrls(HistoryReader& reader) {
     return members;
   }
   const auto list = reader.client().Call<etcdserverpb::MemberListResponse>(
-      Kind::kRead, {}, [](const Stubs& stubs, grpc::ClientContext& call, auto& out) {
-        return stubs.cluster->MemberList(&call, {}, &out);
-      });
+      Kind::kRead, {}, Unary(&ClusterStub::MemberList));
   for (const etcdserverpb::Member& one : list.reply.members()) {
     members[one.id()] = {one.name(), {one.clienturls().begin(), one.clienturls().end()}};
   }
@@ -83,9 +79,7 @@ std::string SpaceProbe::Scrape() const {
 bool SpaceProbe::Read(bool with_metrics) {
   auto result = client_.Call<etcdserverpb::StatusResponse>(
       Kind::kRead, {.in_session = false, .timeout = kSpaceProbeTimeout, .retry = false},
-      [](const Stubs& stubs, grpc::ClientContext& call, auto& out) {
-        return stubs.maintenance->Status(&call, {}, &out);
-      });
+      Unary(&MaintenanceStub::Status));
   readings_.clear();
   if (Mentions(result.status, "permission denied")) {  // Some etcd releases require root.
     if (!with_metrics) return true;

@@ -108,9 +108,7 @@ Outcome RepairWriter::CheckLeases(std::span<KeyRepair> repairs) {
       etcdserverpb::LeaseTimeToLiveRequest request;
       request.set_id(repair.lease);
       const auto result = reader_.client().Call<etcdserverpb::LeaseTimeToLiveResponse>(
-          Kind::kRead, {}, [&](const Stubs& stubs, grpc::ClientContext& call, auto& out) {
-            return stubs.lease->LeaseTimeToLive(&call, request, &out);
-          });
+          Kind::kRead, {}, Unary(&LeaseStub::LeaseTimeToLive, request));
       if (!result.ok()) return reader_.Report(result);
       ended[repair.lease] = result.reply.ttl() < 0;
     }
