@@ -1,5 +1,7 @@
 #include "client/ctl/printer.h"
 
+#include <absl/strings/ascii.h>
+#include <absl/strings/str_join.h>
 #include <fmt/format.h>
 
 #include <algorithm>
@@ -10,24 +12,9 @@
 namespace coppice::ctl {
 namespace {
 
-template <typename Strings>
-std::string Join(const Strings& strings, std::string_view between) {
-  std::string out;
-  for (const auto& s : strings) out += (out.empty() ? "" : std::string(between)) + s;
-  return out;
-}
-
 std::string RoleName(coppice::Node::Role role) {
-  switch (role) {
-    case coppice::Node::VOTER:
-      return "voter";
-    case coppice::Node::LEARNER:
-      return "learner";
-    case coppice::Node::PROXY:
-      return "proxy";
-    default:
-      return "unknown";
-  }
+  if (!coppice::Node::Role_IsValid(role)) return "unknown";
+  return absl::AsciiStrToLower(coppice::Node::Role_Name(role));
 }
 
 using Names = std::map<std::uint64_t, std::string>;
@@ -51,11 +38,13 @@ std::string HolderNames(const coppice::ReadLeasePrefix& prefix) {
   if (names.empty()) return "-";
   std::sort(names.begin(), names.end());
   if (prefix.holders() > names.size()) names.emplace_back("...");
-  return Join(names, ",");
+  return absl::StrJoin(names, ",");
 }
 
 class TablePrinter final : public Printer {
  public:
+  TablePrinter() : Printer("table") {}
+
   Outcome Members(const etcdserverpb::MemberListResponse& reply) override {
     return Show(MemberHeads(), MemberRows(reply));
   }
@@ -86,9 +75,6 @@ class TablePrinter final : public Printer {
     return {};
   }
 
- protected:
-  Outcome Refuse() const override { return BadFeature("table not supported as output format"); }
-
  private:
   static Outcome Show(const Row& heads, std::vector<Row> rows) {
     for (Row& row : rows) {
@@ -110,7 +96,7 @@ std::vector<Row> MemberRows(const etcdserverpb::MemberListResponse& reply) {
   std::vector<Row> rows;
   for (const auto& m : reply.members()) {
     rows.push_back({fmt::format("{:x}", m.id()), m.name().empty() ? "unstarted" : "started",
-                    m.name(), Join(m.peerurls(), ","), Join(m.clienturls(), ","),
+                    m.name(), absl::StrJoin(m.peerurls(), ","), absl::StrJoin(m.clienturls(), ","),
                     m.islearner() ? "true" : "false"});
   }
   return rows;
@@ -138,7 +124,7 @@ std::vector<Row> StatusRows(const std::vector<EndpointStatus>& list) {
                     s.leader() == s.header().member_id() ? "true" : "false",
                     s.islearner() ? "true" : "false", std::to_string(s.raftterm()),
                     std::to_string(s.raftindex()), std::to_string(s.raftappliedindex()),
-                    Join(s.errors(), ", "), s.downgradeinfo().targetversion(),
+                    absl::StrJoin(s.errors(), ", "), s.downgradeinfo().targetversion(),
                     s.downgradeinfo().enabled() ? "true" : "false"});
   }
   return rows;
@@ -180,7 +166,7 @@ std::vector<Row> ClusterRows(const coppice::ClusterStatusResponse& reply,
     const bool stores = node.role() != coppice::Node::PROXY;
     rows.push_back(
         {node.name(), node.is_leader() ? "leader" : RoleName(node.role()),
-         fmt::format("{:x}", node.id()), Join(node.client_urls(), ","),
+         fmt::format("{:x}", node.id()), absl::StrJoin(node.client_urls(), ","),
          stores ? std::to_string(node.term()) : "-", stores ? std::to_string(node.revision()) : "-",
          stores ? std::to_string(node.lag_entries()) : "-",
          !stores || node.staleness_us() < 0
@@ -216,16 +202,12 @@ std::string ReadLeaseFooter(const coppice::ReadLeaseListResponse& reply) {
   return "Lease duration: " + MillisecondsText(reply.duration_ms());
 }
 
-std::unique_ptr<Printer> MakeTablePrinter() {
-  return std::make_unique<TablePrinter>();
-}
-
 std::unique_ptr<Printer> MakePrinter(const std::string& format, bool hex) {
   if (format == "simple") return MakeSimplePrinter(hex);
   if (format == "fields") return MakeFieldsPrinter(hex);
   if (format == "json") return MakeJsonPrinter(hex);
   if (format == "protobuf") return MakeProtobufPrinter();
-  if (format == "table") return MakeTablePrinter();
+  if (format == "table") return std::make_unique<TablePrinter>();
   return nullptr;
 }
 

@@ -47,22 +47,28 @@ etcdserverpb::MemberListResponse MembersAfter(const Reply& reply) {
 // refused as etcdctl refuses it.
 class Printer {
  public:
+  explicit Printer(const char* format) : format_(format) {}
   virtual ~Printer() = default;
-  virtual Outcome Put(const etcdserverpb::PutResponse&) { return Refuse(); }
-  virtual Outcome Get(const etcdserverpb::RangeResponse&) { return Refuse(); }
-  virtual Outcome Del(const etcdserverpb::DeleteRangeResponse&) { return Refuse(); }
-  virtual Outcome Txn(const etcdserverpb::TxnResponse&) { return Refuse(); }
+  virtual Outcome Put(const etcdserverpb::PutResponse& reply) { return Encode(reply); }
+  virtual Outcome Get(const etcdserverpb::RangeResponse& reply) { return Encode(reply); }
+  virtual Outcome Del(const etcdserverpb::DeleteRangeResponse& reply) { return Encode(reply); }
+  virtual Outcome Txn(const etcdserverpb::TxnResponse& reply) { return Encode(reply); }
   virtual Outcome Watch(const etcdserverpb::WatchResponse&) { return Refuse(); }
-  virtual Outcome LeaseGrant(const etcdserverpb::LeaseGrantResponse&) { return Refuse(); }
-  virtual Outcome LeaseRevoke(std::int64_t, const etcdserverpb::LeaseRevokeResponse&) {
-    return Refuse();
+  virtual Outcome LeaseGrant(const etcdserverpb::LeaseGrantResponse& reply) {
+    return Encode(reply);
   }
-  virtual Outcome LeaseKeepAlive(const etcdserverpb::LeaseKeepAliveResponse&) { return Refuse(); }
-  virtual Outcome LeaseTimeToLive(const etcdserverpb::LeaseTimeToLiveResponse&, bool /*keys*/) {
-    return Refuse();
+  virtual Outcome LeaseRevoke(std::int64_t, const etcdserverpb::LeaseRevokeResponse& reply) {
+    return Encode(reply);
   }
-  virtual Outcome Leases(const etcdserverpb::LeaseLeasesResponse&) { return Refuse(); }
-  virtual Outcome Members(const etcdserverpb::MemberListResponse&) { return Refuse(); }
+  virtual Outcome LeaseKeepAlive(const etcdserverpb::LeaseKeepAliveResponse& reply) {
+    return Encode(reply);
+  }
+  virtual Outcome LeaseTimeToLive(const etcdserverpb::LeaseTimeToLiveResponse& reply,
+                                  bool /*keys*/) {
+    return Encode(reply);
+  }
+  virtual Outcome Leases(const etcdserverpb::LeaseLeasesResponse& reply) { return Encode(reply); }
+  virtual Outcome Members(const etcdserverpb::MemberListResponse& reply) { return Encode(reply); }
   // `sentence` says what was done; `after` is who the members are now.
   virtual Outcome MemberChanged(const std::string& /*sentence*/,
                                 const etcdserverpb::MemberListResponse& after) {
@@ -72,38 +78,42 @@ class Printer {
                               const etcdserverpb::MemberAddResponse& reply) {
     return MemberChanged(sentence, MembersAfter(reply));
   }
-  virtual Outcome Alarms(const etcdserverpb::AlarmResponse&) { return Refuse(); }
+  virtual Outcome Alarms(const etcdserverpb::AlarmResponse& reply) { return Encode(reply); }
   virtual Outcome LeaderMoved(const std::string& /*sentence*/,
-                              const etcdserverpb::MoveLeaderResponse&) {
-    return Refuse();
+                              const etcdserverpb::MoveLeaderResponse& reply) {
+    return Encode(reply);
   }
   virtual Outcome Downgrade(const std::string& /*sentence*/,
-                            const etcdserverpb::DowngradeResponse&) {
-    return Refuse();
+                            const etcdserverpb::DowngradeResponse& reply) {
+    return Encode(reply);
   }
   virtual Outcome Statuses(const std::vector<EndpointStatus>&) { return Refuse(); }
   virtual Outcome Healths(const std::vector<EndpointHealth>&) { return Refuse(); }
   virtual Outcome Hashes(const std::vector<EndpointHash>&) { return Refuse(); }
   virtual Outcome Snapshot(const SnapshotStatus&) { return Refuse(); }
-  virtual Outcome Cluster(const coppice::ClusterStatusResponse&, const ClusterFindings&) {
-    return Refuse();
+  virtual Outcome Cluster(const coppice::ClusterStatusResponse& reply, const ClusterFindings&) {
+    return Encode(reply);
   }
-  virtual Outcome ReadLeases(const coppice::ReadLeaseListResponse&) { return Refuse(); }
-  virtual Outcome AttachStatus(const coppice::AttachStatusResponse&) { return Refuse(); }
+  virtual Outcome ReadLeases(const coppice::ReadLeaseListResponse& reply) { return Encode(reply); }
+  virtual Outcome AttachStatus(const coppice::AttachStatusResponse& reply) { return Encode(reply); }
   // `sentence` says what was done to a user or role.
   virtual Outcome AuthChanged(const std::string& /*sentence*/,
                               const etcdserverpb::ResponseHeader&) {
     return Refuse();
   }
-  virtual Outcome AuthStatus(const etcdserverpb::AuthStatusResponse&) { return Refuse(); }
-  virtual Outcome User(const std::string& /*name*/, const etcdserverpb::AuthUserGetResponse&) {
-    return Refuse();
+  virtual Outcome AuthStatus(const etcdserverpb::AuthStatusResponse& reply) {
+    return Encode(reply);
   }
-  virtual Outcome Users(const etcdserverpb::AuthUserListResponse&) { return Refuse(); }
-  virtual Outcome Role(const std::string& /*name*/, const etcdserverpb::AuthRoleGetResponse&) {
-    return Refuse();
+  virtual Outcome User(const std::string& /*name*/,
+                       const etcdserverpb::AuthUserGetResponse& reply) {
+    return Encode(reply);
   }
-  virtual Outcome Roles(const etcdserverpb::AuthRoleListResponse&) { return Refuse(); }
+  virtual Outcome Users(const etcdserverpb::AuthUserListResponse& reply) { return Encode(reply); }
+  virtual Outcome Role(const std::string& /*name*/,
+                       const etcdserverpb::AuthRoleGetResponse& reply) {
+    return Encode(reply);
+  }
+  virtual Outcome Roles(const etcdserverpb::AuthRoleListResponse& reply) { return Encode(reply); }
 
   // Only the values of a get; false where the format cannot.
   virtual bool ValuesOnly() { return false; }
@@ -111,7 +121,13 @@ class Printer {
   virtual bool ShowsCount() const { return false; }
 
  protected:
-  virtual Outcome Refuse() const = 0;
+  // Prints a reply that the format has no method for. Only the protobuf format can.
+  virtual Outcome Encode(const google::protobuf::MessageLite&) { return Refuse(); }
+
+ private:
+  Outcome Refuse() const { return BadFeature(format_ + " not supported as output format"); }
+
+  const std::string format_;
 };
 
 // simple, fields, json, protobuf, table; null for any other name.
@@ -121,7 +137,6 @@ std::unique_ptr<Printer> MakeSimplePrinter(bool hex);
 std::unique_ptr<Printer> MakeFieldsPrinter(bool hex);
 std::unique_ptr<Printer> MakeJsonPrinter(bool hex);
 std::unique_ptr<Printer> MakeProtobufPrinter();
-std::unique_ptr<Printer> MakeTablePrinter();
 
 // The rows that simple and table share.
 using Row = std::vector<std::string>;

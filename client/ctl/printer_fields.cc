@@ -14,7 +14,7 @@ void Field(std::string_view name, const Value& value) {
 
 class FieldsPrinter final : public Printer {
  public:
-  explicit FieldsPrinter(bool hex) : hex_(hex) {}
+  explicit FieldsPrinter(bool hex) : Printer("fields"), hex_(hex) {}
 
   Outcome Put(const etcdserverpb::PutResponse& reply) override {
     Header(reply.header());
@@ -168,9 +168,6 @@ class FieldsPrinter final : public Printer {
   }
 
   bool ShowsCount() const override { return true; }
-
- protected:
-  Outcome Refuse() const override { return BadFeature("fields not supported as output format"); }
 
  private:
   template <typename Reply>

@@ -297,7 +297,7 @@ Outcome Stream(const Reply& reply) {
 
 class JsonPrinter final : public Printer {
  public:
-  explicit JsonPrinter(bool hex) : hex_(hex) {}
+  explicit JsonPrinter(bool hex) : Printer("json"), hex_(hex) {}
 
   Outcome Put(const etcdserverpb::PutResponse& reply) override { return Stream(reply); }
   Outcome Get(const etcdserverpb::RangeResponse& reply) override { return Stream(reply); }
@@ -441,9 +441,6 @@ class JsonPrinter final : public Printer {
   }
 
   bool ShowsCount() const override { return true; }
-
- protected:
-  Outcome Refuse() const override { return BadFeature("json not supported as output format"); }
 
  private:
   const bool hex_;

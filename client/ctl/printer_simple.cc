@@ -18,7 +18,7 @@ void Line(std::string_view text) {
 
 class SimplePrinter final : public Printer {
  public:
-  explicit SimplePrinter(bool hex) : hex_(hex) {}
+  explicit SimplePrinter(bool hex) : Printer("simple"), hex_(hex) {}
 
   Outcome Put(const etcdserverpb::PutResponse& reply) override {
     Line("OK");
@@ -175,9 +175,6 @@ class SimplePrinter final : public Printer {
   }
 
   bool ValuesOnly() override { return values_only_ = true; }
-
- protected:
-  Outcome Refuse() const override { return BadFeature("simple not supported as output format"); }
 
  private:
   void Kv(const mvccpb::KeyValue& kv) const {
