@@ -21,7 +21,7 @@ Outcome MemberOf(const std::vector<std::string>& arguments, std::uint64_t& id) {
 template <typename Request>
 Outcome AddUrls(const std::string& urls, Request& request) {
   if (urls.empty()) return BadArgs("member peer urls not provided");
-  for (const std::string& url : SplitList(urls)) request.add_peerurls(url);
+  for (const std::string& url : process::SplitListValue(urls)) request.add_peerurls(url);
   return {};
 }
 

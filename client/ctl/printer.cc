@@ -8,6 +8,7 @@
 #include <map>
 
 #include "client/ctl/text.h"
+#include "common/process/flags/flag_values.h"
 
 namespace coppice::ctl {
 namespace {
@@ -103,7 +104,7 @@ std::vector<Row> MemberRows(const etcdserverpb::MemberListResponse& reply) {
 }
 
 const Row& StatusHeads() {
-  static const Row kHeads = SplitList(
+  static const Row kHeads = process::SplitListValue(
       "endpoint,ID,version,storage version,db size,in use,percentage not in use,quota,is leader,"
       "is learner,raft term,raft index,raft applied index,errors,downgrade target version,"
       "downgrade enabled");

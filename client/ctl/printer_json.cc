@@ -48,15 +48,8 @@ Json WithHeader(const Reply& reply) {
 }
 
 // Go's client has types of its own for leases: the header's fields stand beside the others.
-Json ToJson(const etcdserverpb::LeaseGrantResponse& reply) {
-  Json out = ToJson(reply.header());
-  out["ID"] = reply.id();
-  out["TTL"] = reply.ttl();
-  out["Error"] = reply.error();
-  return out;
-}
-
-Json ToJson(const etcdserverpb::LeaseKeepAliveResponse& reply) {
+template <typename Reply>
+Json LeaseJson(const Reply& reply) {
   Json out = ToJson(reply.header());
   out["ID"] = reply.id();
   out["TTL"] = reply.ttl();
@@ -305,13 +298,15 @@ class JsonPrinter final : public Printer {
   Outcome Txn(const etcdserverpb::TxnResponse& reply) override { return Stream(reply); }
   Outcome Watch(const etcdserverpb::WatchResponse& reply) override { return Stream(reply); }
   Outcome LeaseGrant(const etcdserverpb::LeaseGrantResponse& reply) override {
-    return Show(ToJson(reply));
+    Json out = LeaseJson(reply);
+    out["Error"] = reply.error();
+    return Show(out);
   }
   Outcome LeaseRevoke(std::int64_t, const etcdserverpb::LeaseRevokeResponse& reply) override {
     return Show(WithHeader(reply));
   }
   Outcome LeaseKeepAlive(const etcdserverpb::LeaseKeepAliveResponse& reply) override {
-    return Show(ToJson(reply));
+    return Show(LeaseJson(reply));
   }
   Outcome LeaseTimeToLive(const etcdserverpb::LeaseTimeToLiveResponse& reply, bool) override {
     return Stream(reply);

@@ -11,6 +11,7 @@
 #include "common/base/pem_text.h"
 #include "common/base/printable.h"
 #include "common/io/settings_file.h"
+#include "common/process/flags/flag_values.h"
 
 namespace coppice::ctl {
 namespace {
@@ -62,7 +63,7 @@ Outcome ReadTls(Options& options) {
 }
 
 Outcome CheckEndpoints(std::string_view list) {
-  for (const std::string& endpoint : SplitList(list)) {
+  for (const std::string& endpoint : process::SplitListValue(list)) {
     const bool is_socket = endpoint.starts_with("unix:") || endpoint.starts_with("unixs:") ||
                            endpoint.starts_with("unix-abstract:");
     if (is_socket || endpoint.find('@') == std::string::npos) continue;
@@ -77,7 +78,7 @@ Outcome CheckEndpoints(std::string_view list) {
 
 Session::Session(const Options& options)
     : options_(options),
-      endpoints_(SplitList(options.endpoints)),
+      endpoints_(process::SplitListValue(options.endpoints)),
       client_(OptionsFor(endpoints_)) {}
 
 client::ClientOptions Session::OptionsFor(std::vector<std::string> endpoints) const {

@@ -1,15 +1,16 @@
 #include "client/ctl/text.h"
 
+#include <absl/strings/ascii.h>
 #include <fmt/format.h>
 
 #include <algorithm>
-#include <charconv>
 #include <cmath>
 #include <limits>
 
 #include "absl/strings/escaping.h"
+#include "client/key_span.h"
+#include "common/base/coding.h"
 #include "common/base/status.h"
-#include "common/process/flags/flag_values.h"
 
 namespace coppice::ctl {
 namespace {
@@ -50,9 +51,7 @@ std::size_t Utf8Length(std::string_view s) {
 
 // Reads `digits` digits of `base` at the start of `text` and drops them from there.
 bool TakeDigits(std::string_view& text, std::size_t digits, int base, std::uint32_t& value) {
-  if (text.size() < digits) return false;
-  const auto [end, error] = std::from_chars(text.data(), text.data() + digits, value, base);
-  if (error != std::errc() || end != text.data() + digits) return false;
+  if (text.size() < digits || !ParseWhole(text.substr(0, digits), base, value)) return false;
   text.remove_prefix(digits);
   return true;
 }
@@ -117,9 +116,7 @@ std::vector<std::size_t> Widths(const std::vector<std::string>& heads,
 }  // namespace
 
 std::string Upper(std::string text) {
-  std::transform(text.begin(), text.end(), text.begin(),
-                 [](unsigned char c) { return static_cast<char>(std::toupper(c)); });
-  return text;
+  return absl::AsciiStrToUpper(text);
 }
 
 std::string Quote(std::string_view bytes) {
@@ -226,11 +223,7 @@ std::string MillisecondsText(std::int64_t ms) {
 }
 
 std::string PrefixEnd(std::string_view prefix) {
-  std::string end(prefix);
-  while (!end.empty() && static_cast<unsigned char>(end.back()) == 0xff) end.pop_back();
-  if (end.empty()) return std::string(1, '\0');
-  end.back() = static_cast<char>(static_cast<unsigned char>(end.back()) + 1);
-  return end;
+  return client::PrefixRange(std::string(prefix)).range_end();
 }
 
 std::string RangeText(std::string_view key, std::string_view end) {
@@ -297,10 +290,6 @@ bool SplitWords(std::string_view line, std::vector<std::string>& out) {
     }
     out.push_back(std::move(word));
   }
-}
-
-std::vector<std::string> SplitList(std::string_view list) {
-  return process::SplitListValue(list);
 }
 
 }  // namespace coppice::ctl

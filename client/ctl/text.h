@@ -45,7 +45,5 @@ std::string PlainTable(const std::vector<std::string>& heads,
 // Splits a line into words as a shell would: '...' as it is, "..." a Go literal. False: bad
 // quoting.
 bool SplitWords(std::string_view line, std::vector<std::string>& out);
-// "a, b" -> {"a", "b"}; empty parts are left out.
-std::vector<std::string> SplitList(std::string_view list);
 
 }  // namespace coppice::ctl
