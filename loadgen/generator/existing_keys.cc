@@ -7,6 +7,7 @@
 #include <string>
 #include <utility>
 
+#include "client/key_span.h"
 #include "common/base/printable.h"
 #include "loadgen/generator/range_call.h"
 
@@ -20,14 +21,6 @@ constexpr std::uint64_t kPageKeysMax = 2000;
 constexpr std::size_t kPageBytes = 2 << 20;
 constexpr Micros kPageTimeout = 30 * kSecond;
 
-// In etcd's API, a zero byte stands for the end of the key space.
-std::string EndOfPrefix(std::string prefix) {
-  while (prefix.ends_with('\xff')) prefix.pop_back();
-  if (prefix.empty()) return {'\0'};
-  ++prefix.back();
-  return prefix;
-}
-
 // KeyLister reads page after page. They need not be of one revision, so a compaction does no harm.
 class KeyLister {
  public:
@@ -37,8 +30,9 @@ class KeyLister {
         call_(loop_, [this](const Status& status) { OnPage(status); }) {}
 
   StatusOr<FoundKeys> Run() {
-    request_.set_key(options_.prefix.empty() ? std::string(1, '\0') : options_.prefix);
-    request_.set_range_end(EndOfPrefix(options_.prefix));
+    const client::PrefixRange range(options_.prefix);
+    request_.set_key(range.key());
+    request_.set_range_end(range.range_end());
     request_.set_keys_only(true);
     Limit(kFirstPageKeys);
     const Endpoint& target = options_.targets.front();

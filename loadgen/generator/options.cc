@@ -1,5 +1,6 @@
 #include "loadgen/generator/options.h"
 
+#include <absl/strings/str_split.h>
 #include <fmt/format.h>
 
 #include <algorithm>
@@ -79,20 +80,17 @@ Ctrl-C or SIGTERM ends the measurement early, with a report that is marked as pa
 
 namespace {
 
+Status BadUsage(std::string_view why) {
+  return MakeStatus(StatusCode::kInvalidArgument, why);
+}
+
 Status Bad(std::string_view option, std::string_view value, std::string_view accepted) {
-  return MakeStatus(StatusCode::kInvalidArgument,
-                    fmt::format("{}: '{}' is not {}{}", option, value, accepted,
-                                StrayCharactersHint("it", process::TrimValue(value))));
+  return BadUsage(fmt::format("{}: '{}' is not {}{}", option, value, accepted,
+                              StrayCharactersHint("it", process::TrimValue(value))));
 }
 
 std::vector<std::string> Split(std::string_view text, char separator) {
-  std::vector<std::string> parts;
-  while (true) {
-    const std::size_t at = text.find(separator);
-    parts.emplace_back(text.substr(0, at));
-    if (at == std::string_view::npos) return parts;
-    text.remove_prefix(at + 1);
-  }
+  return absl::StrSplit(std::string(text), separator);
 }
 
 template <typename Number>
@@ -201,7 +199,7 @@ Status SetCpuOf(std::string_view text, std::vector<CpuGroup>& groups) {
 Status SetUser(const std::string& text, Options& options) {
   const std::size_t colon = text.find(':');
   if (colon == 0 || colon == std::string::npos) {
-    return MakeStatus(StatusCode::kInvalidArgument, "--user: expected NAME:PASSWORD");
+    return BadUsage("--user: expected NAME:PASSWORD");
   }
   options.user = text.substr(0, colon);
   options.password = text.substr(colon + 1);
@@ -295,27 +293,24 @@ const std::map<std::string_view, bool Options::*>& Flags() {
 }
 
 Status ValidateKeys(const Options& options) {
-  const auto fail = [](std::string_view why) {
-    return MakeStatus(StatusCode::kInvalidArgument, why);
-  };
   if (!options.existing_keys) {
-    if (options.prefix.empty()) return fail("--prefix: must not be empty");
+    if (options.prefix.empty()) return BadUsage("--prefix: must not be empty");
     // The key and what makes the value unique stand in the value.
-    return options.prefix.size() > 24 ? fail("--prefix: at most 24 bytes") : OkStatus();
+    return options.prefix.size() > 24 ? BadUsage("--prefix: at most 24 bytes") : OkStatus();
   }
   if (ReadShare(options) < 1) {
-    return fail("--existing-keys never writes: use range, list, or mixed with --read-ratio 1");
+    return BadUsage("--existing-keys never writes: use range, list, or mixed with --read-ratio 1");
   }
   // Watchers need --record here, and a recorded run ends with a put.
   if (options.preload || !options.record_path.empty()) {
-    return fail("--existing-keys never writes, but --preload and --record do");
+    return BadUsage("--existing-keys never writes, but --preload and --record do");
   }
   return OkStatus();
 }
 
 Status ValidateThreads(const Options& options) {
   const auto fail = [](std::string_view why) {
-    return MakeStatus(StatusCode::kInvalidArgument, fmt::format("--threads: {}", why));
+    return BadUsage(fmt::format("--threads: {}", why));
   };
   if (options.threads == 1) return OkStatus();
   if (!UsesEngine(options.scenario)) return fail("only with put, txn, range, mixed, list or watch");
@@ -331,41 +326,39 @@ Status ValidateThreads(const Options& options) {
 }
 
 Status Validate(Options& options) {
-  const auto fail = [](std::string_view why) {
-    return MakeStatus(StatusCode::kInvalidArgument, why);
-  };
-  if (options.targets.empty()) return fail("--target ADDR[,ADDR] is required");
-  if (options.etcd && NeedsCoppice(options)) return fail(fmt::format("--etcd: {}", kEtcdLacks));
+  if (options.targets.empty()) return BadUsage("--target ADDR[,ADDR] is required");
+  if (options.etcd && NeedsCoppice(options)) return BadUsage(fmt::format("--etcd: {}", kEtcdLacks));
   const bool fleet = options.scenario == Scenario::kFleet;
   if (fleet) COPPICE_RETURN_IF_ERROR(CompleteFleetOptions(options));
   if (options.await_start && !fleet && !UsesEngine(options.scenario)) {
-    return fail("--await-start: only with put, txn, range, mixed, list, watch or fleet");
+    return BadUsage("--await-start: only with put, txn, range, mixed, list, watch or fleet");
   }
   if (options.send_interval > 0 && !UsesEngine(options.scenario)) {
-    return fail("--send-interval: only with put, txn, range, mixed, list or watch");
+    return BadUsage("--send-interval: only with put, txn, range, mixed, list or watch");
   }
   if (options.operations > 0 &&
       (!UsesEngine(options.scenario) || options.scenario == Scenario::kWatch)) {
-    return fail("--operations: only with put, txn, range, mixed or list");
+    return BadUsage("--operations: only with put, txn, range, mixed or list");
   }
   COPPICE_RETURN_IF_ERROR(ValidateKeys(options));
   if (options.scenario == Scenario::kWatch && options.watchers == 0) options.watchers = 1000;
   if (options.scenario != Scenario::kWatch && options.scenario != Scenario::kTxn &&
       options.watchers > 0 && options.record_path.empty()) {
-    return fail("--watchers: only with the scenario watch or txn, or with --record");
+    return BadUsage("--watchers: only with the scenario watch or txn, or with --record");
   }
   if ((options.scenario == Scenario::kWatch || options.scenario == Scenario::kList) &&
       !options.record_path.empty()) {
-    return fail("--record: with put, range or mixed; there, --watchers adds watches");
+    return BadUsage("--record: with put, range or mixed; there, --watchers adds watches");
   }
   if (ListShare(options) > 0 && !options.record_path.empty()) {
-    return fail("--record: a history cannot hold the lists of --list-ratio");
+    return BadUsage("--record: a history cannot hold the lists of --list-ratio");
   }
   options.watch_streams = std::min(options.watch_streams, std::max(options.watchers, 1));
   options.watch_connections = std::min(options.watch_connections, options.watch_streams);
-  if (options.users > 0 && options.user.empty()) return fail("--users: needs --user NAME:PASSWORD");
+  if (options.users > 0 && options.user.empty())
+    return BadUsage("--users: needs --user NAME:PASSWORD");
   if (!fleet && options.users > std::max(options.connections, options.watch_connections)) {
-    return fail(
+    return BadUsage(
         "--users: each user needs a connection; raise --connections, or --watchers, "
         "--watch-streams and --watch-connections");
   }
@@ -381,7 +374,7 @@ StatusOr<Options> ParseRun(const std::vector<std::string>& args) {
       {"kube", Scenario::kKube},   {"list", Scenario::kList},   {"txn", Scenario::kTxn},
       {"fleet", Scenario::kFleet}};
   Options options;
-  if (args.empty()) return MakeStatus(StatusCode::kInvalidArgument, "run: the scenario is missing");
+  if (args.empty()) return BadUsage("run: the scenario is missing");
   COPPICE_RETURN_IF_ERROR(SetName("run", args[0], kScenarios, options.scenario));
   std::set<std::string>& given = options.given;
   for (std::size_t i = 1; i < args.size(); ++i) {
@@ -399,10 +392,10 @@ StatusOr<Options> ParseRun(const std::vector<std::string>& args) {
     }
     const auto setter = Setters().find(name);
     if (setter == Setters().end()) {
-      return MakeStatus(StatusCode::kInvalidArgument, "unknown option " + args[i]);
+      return BadUsage("unknown option " + args[i]);
     }
     if (!value && ++i == args.size()) {
-      return MakeStatus(StatusCode::kInvalidArgument, name + ": a value is missing");
+      return BadUsage(name + ": a value is missing");
     }
     COPPICE_RETURN_IF_ERROR(setter->second(value ? *value : args[i], options));
   }
@@ -412,12 +405,10 @@ StatusOr<Options> ParseRun(const std::vector<std::string>& args) {
     if (!given.contains(name)) *count = std::max(*count, options.threads);
   }
   if (given.contains("--target") && given.contains("--endpoints")) {
-    return MakeStatus(StatusCode::kInvalidArgument,
-                      "--endpoints is another name for --target; give only one of them");
+    return BadUsage("--endpoints is another name for --target; give only one of them");
   }
   if ((given.contains("--duration") || given.contains("--warmup")) && options.operations > 0) {
-    return MakeStatus(StatusCode::kInvalidArgument,
-                      "--operations cannot be combined with --duration or --warmup");
+    return BadUsage("--operations cannot be combined with --duration or --warmup");
   }
   COPPICE_RETURN_IF_ERROR(Validate(options));
   if (!options.tls.trusted_ca_file.empty() || !options.tls.cert_file.empty()) {
