@@ -32,12 +32,15 @@ std::string CommonName(const X509& certificate) {
   return name;
 }
 
+bool IsIpAddress(const std::string& host) {
+  std::array<unsigned char, 16> address{};
+  return inet_pton(AF_INET, host.c_str(), address.data()) == 1 ||
+         inet_pton(AF_INET6, host.c_str(), address.data()) == 1;
+}
+
 bool IsValidFor(const X509& certificate, const std::string& host) {
   auto* const asked = const_cast<X509*>(&certificate);  // OpenSSL caches what it parses
-  std::array<unsigned char, 16> address{};
-  const bool is_address = inet_pton(AF_INET, host.c_str(), address.data()) == 1 ||
-                          inet_pton(AF_INET6, host.c_str(), address.data()) == 1;
-  if (is_address) return X509_check_ip_asc(asked, host.c_str(), 0) == 1;
+  if (IsIpAddress(host)) return X509_check_ip_asc(asked, host.c_str(), 0) == 1;
   const std::vector<std::string> names = MatchingNames(host);
   return std::any_of(names.begin(), names.end(), [asked](const std::string& name) {
     return X509_check_host(asked, name.data(), name.size(), kLiteralNames, nullptr) == 1;

@@ -36,6 +36,7 @@ std::string LastError();
 
 // As in Go: the last CN of the subject, in UTF-8 and with any NUL bytes. Empty if there is none.
 std::string CommonName(const X509& certificate);
+bool IsIpAddress(const std::string& host);
 // As Go has it: by its alternative names alone.
 bool IsValidFor(const X509& certificate, const std::string& host);
 

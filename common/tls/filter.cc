@@ -1,12 +1,10 @@
 #include "common/tls/filter.h"
 
-#include <arpa/inet.h>
 #include <fmt/format.h>
 #include <openssl/err.h>
 #include <openssl/x509v3.h>
 
 #include <algorithm>
-#include <array>
 #include <climits>
 #include <cstring>
 #include <utility>
@@ -94,10 +92,7 @@ Filter::~Filter() {
 
 // Whose certificate the server has to show.
 void Filter::Name(const std::string& host) {
-  std::array<unsigned char, 16> address{};
-  const bool is_address = inet_pton(AF_INET, host.c_str(), address.data()) == 1 ||
-                          inet_pton(AF_INET6, host.c_str(), address.data()) == 1;
-  if (is_address) {
+  if (IsIpAddress(host)) {
     X509_VERIFY_PARAM_set1_ip_asc(SSL_get0_param(ssl_), host.c_str());
   } else {
     // SNI has no final dot (RFC 6066, section 3).

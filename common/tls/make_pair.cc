@@ -1,4 +1,3 @@
-#include <arpa/inet.h>
 #include <openssl/ec.h>
 #include <openssl/rand.h>
 #include <openssl/x509v3.h>
@@ -16,10 +15,7 @@ constexpr long kDaySeconds = 24L * 3600;
 std::string AlternativeNames(const std::vector<std::string>& hosts) {
   std::string names;
   for (const std::string& host : hosts) {
-    std::array<unsigned char, 16> address{};
-    const bool is_address = inet_pton(AF_INET, host.c_str(), address.data()) == 1 ||
-                            inet_pton(AF_INET6, host.c_str(), address.data()) == 1;
-    names += (names.empty() ? "" : ",") + std::string(is_address ? "IP:" : "DNS:") + host;
+    names += (names.empty() ? "" : ",") + std::string(IsIpAddress(host) ? "IP:" : "DNS:") + host;
   }
   return names;
 }
