@@ -87,10 +87,8 @@ CommandLine::CommandLine(std::string_view description, std::string_view program)
 CommandLine::~CommandLine() = default;
 
 const CommandLine::Flag* CommandLine::Find(std::string_view name) const {
-  for (const Flag& flag : flags_) {
-    if (flag.name == name) return &flag;
-  }
-  return nullptr;
+  const auto found = std::ranges::find(flags_, name, &Flag::name);
+  return found == flags_.end() ? nullptr : &*found;
 }
 
 CommandLine::Flag& CommandLine::Registered(std::string_view name) {

@@ -1,5 +1,6 @@
 #include "common/process/flags/flags.h"
 
+#include <absl/strings/str_join.h>
 #include <fmt/format.h>
 
 #include <algorithm>
@@ -38,12 +39,6 @@ std::string ReadSecret(std::string_view flag, const std::string& path, std::stri
                     flag, path, stray));
   }
   return out.empty() ? path + " is empty; it must hold the secret that all processes share" : "";
-}
-
-std::string Join(const std::vector<std::string>& parts) {
-  std::string out;
-  for (const std::string& part : parts) out += (out.empty() ? "" : ",") + part;
-  return out;
 }
 
 // As in etcd: 0 is the default, and nothing is shorter than 100 ms. Its configuration files
@@ -246,9 +241,10 @@ void AddListenUrls(CommandLine& line, std::string_view flag, std::vector<api::Li
     out = *std::move(urls);
     return {};
   };
-  line.Parsed(flag, "URL[?consistency=..&namespace=..&..][,URL]", help, parse, Join(defaults));
+  line.Parsed(flag, "URL[?consistency=..&namespace=..&..][,URL]", help, parse,
+              absl::StrJoin(defaults, ","));
   // A proxy's --listen-addr replaces the default.
-  line.Show(flag, [&out, standard = Join(defaults)](const std::string& given) {
+  line.Show(flag, [&out, standard = absl::StrJoin(defaults, ",")](const std::string& given) {
     return given == standard && out.size() == 1 ? out.front().url.ToString() : given;
   });
 }
