@@ -6,6 +6,7 @@
 #include <utility>
 
 #include "common/io/settings_file.h"
+#include "common/process/flags/config_file.h"
 #include "common/tls/credentials.h"
 
 namespace coppice::attach {
@@ -37,8 +38,13 @@ void Flags::Add(process::CommandLine& line) {
   line.Text("--attach-password-file", password_file_, "File with the password of --attach-user");
 }
 
-Status Flags::Resolve() {
+Status Flags::Resolve(const process::CommandLine& line) {
   const std::vector<api::Url>& urls = addresses_.urls;
+  // An unset shell variable must not start a cluster with data of its own.
+  const auto is_etcd = [](const process::Setting& each) { return each.flag == "--attach-etcd"; };
+  if (urls.empty() && std::ranges::any_of(line.settings(), is_etcd)) {
+    return BadAttachFlags("--attach-etcd is empty; give it etcd's client URLs, or remove it");
+  }
   const bool has_tls_files = !(ca_file_ + cert_file_ + key_file_).empty();
   if (urls.empty() && !has_tls_files && user_.empty() && password_file_.empty()) return OkStatus();
   if (urls.empty()) return BadAttachFlags("the other --attach-* flags need URLs in --attach-etcd");

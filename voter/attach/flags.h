@@ -16,7 +16,7 @@ class Flags {
  public:
   void Add(process::CommandLine& line);
   // Checks them against each other, and reads the files that they name.
-  Status Resolve();
+  Status Resolve(const process::CommandLine& line);
   // After Resolve. Snapshots are downloaded to `directory`. `host` outlives the voter.
   Options OptionsFor(process::Host& host, const std::string& directory) const;
   // After Resolve. Null without https:// URLs.

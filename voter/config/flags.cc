@@ -247,7 +247,7 @@ std::optional<int> ParseFlags(int argc, const char* const* argv, VoterOptions& o
   if (status.ok()) status = options.flags.tracing.Check();
   if (status.ok()) status = process::OpenTls(options.flags, PeerUrls(options));
   if (status.ok()) status = CheckRejoin(options, raw);
-  if (status.ok()) status = options.attach_flags.Resolve();
+  if (status.ok()) status = options.attach_flags.Resolve(line);
   if (!status.ok()) return process::FlagError(status);
   return process::FinishParsing(line, options.flags, NodeRole::kVoter, options.listen_peer_urls);
 }

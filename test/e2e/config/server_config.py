@@ -98,6 +98,8 @@ REFUSED = {
         (Config(file="namespace: ''", roles=PROXY), "is empty"),
         (Config(f"{CERT} --trusted-ca-file=", tls="client"), "--trusted-ca-file is empty"),
         (Config(f"--zone --trusted-ca-file={CA}"), "read as the value of --zone"),
+        (Config("--attach-etcd=", roles=VOTER), "--attach-etcd is empty"),
+        (Config("--attach-etcd=", file="", roles=VOTER), "--attach-etcd is empty"),
         (Config("--host-whitelist=,"), "--host-whitelist is empty"),
         (Config(env={"COPPICE_PEER_SECRET_FILE": ""}), "COPPICE_PEER_SECRET_FILE is empty"),
         (Config("--listen-client-urls=URL?namespace="), "namespace is empty")],
