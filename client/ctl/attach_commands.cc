@@ -45,10 +45,7 @@ AttachResult CallAttachStatus(Context& context, bool survey) {
   if (survey) options.timeout = context.options.command_timeout + kSurveyTime;
   // As a read, a slow survey would be abandoned and started again at the next endpoint.
   return context.session.client().Call<coppice::AttachStatusResponse>(
-      survey ? Kind::kMutation : Kind::kRead, options,
-      [&](const Stubs& stubs, grpc::ClientContext& call, coppice::AttachStatusResponse& out) {
-        return stubs.admin->AttachStatus(&call, request, &out);
-      });
+      survey ? Kind::kMutation : Kind::kRead, options, Unary(&AdminStub::AttachStatus, request));
 }
 
 Outcome GetAttachStatus(Context& context, bool survey, coppice::AttachStatusResponse& status) {
@@ -98,10 +95,7 @@ Outcome AwaitCutover(Context& context, coppice::AttachStatusResponse& status) {
 Outcome DriveCutover(Context& context, const coppice::AttachCutoverRequest& request,
                      coppice::AttachStatusResponse& status) {
   const AttachResult result = context.session.client().Call<coppice::AttachStatusResponse>(
-      Kind::kMutation, context.session.AsFlagsSay(),
-      [&](const Stubs& stubs, grpc::ClientContext& call, coppice::AttachStatusResponse& out) {
-        return stubs.admin->AttachCutover(&call, request, &out);
-      });
+      Kind::kMutation, context.session.AsFlagsSay(), Unary(&AdminStub::AttachCutover, request));
   if (Outcome failed = ReportAttachCall(context, result)) {
     return result.outcome == client::Outcome::kUnknown ? UnknownCutoverOutcome(*failed) : *failed;
   }
@@ -125,11 +119,6 @@ Outcome ConfirmCutover() {
 
 class AttachStatusCommand final : public Command {
  public:
-  std::string name() const override { return "attach status"; }
-  std::string usage() const override { return ""; }
-  std::string summary() const override {
-    return "Shows the attached etcd: mode, lag and last verified hash";
-  }
   void AddFlags(FlagSet& flags) override {
     flags.Bool("direct-use", &direct_use_, "also measure what uses etcd directly; takes 2s");
   }
@@ -146,11 +135,6 @@ class AttachStatusCommand final : public Command {
 
 class AttachCutoverCommand final : public Command {
  public:
-  std::string name() const override { return "attach cutover"; }
-  std::string usage() const override { return ""; }
-  std::string summary() const override {
-    return "Fences the attached etcd and lets Coppice take over; clients stay connected";
-  }
   void AddFlags(FlagSet& flags) override {
     flags.Bool("yes", &yes_, "do not ask for confirmation");
     flags.Bool("force", &force_,
@@ -188,40 +172,37 @@ class AttachCutoverCommand final : public Command {
   bool force_ = false;
 };
 
-class AttachAbortCommand final : public Command {
- public:
-  std::string name() const override { return "attach abort"; }
-  std::string usage() const override { return ""; }
-  std::string summary() const override {
-    return "Aborts a running cutover, so that the cluster goes on following etcd";
+Outcome RunAttachAbort(Context& context, const std::vector<std::string>& arguments) {
+  if (!arguments.empty()) return BadArgs("attach abort takes no argument");
+  coppice::AttachStatusResponse status;
+  if (Outcome failed = GetAttachStatus(context, /*survey=*/false, status)) return failed;
+  const bool pending = CutoverPending(status);
+  if (pending) {
+    coppice::AttachCutoverRequest request;
+    request.set_abort(true);
+    if (Outcome failed = DriveCutover(context, request, status)) return failed;
   }
-  Outcome Run(Context& context, const std::vector<std::string>& arguments) override {
-    if (!arguments.empty()) return BadArgs("attach abort takes no argument");
-    coppice::AttachStatusResponse status;
-    if (Outcome failed = GetAttachStatus(context, /*survey=*/false, status)) return failed;
-    const bool pending = CutoverPending(status);
-    if (pending) {
-      coppice::AttachCutoverRequest request;
-      request.set_abort(true);
-      if (Outcome failed = DriveCutover(context, request, status)) return failed;
-    }
-    if (status.mode() == coppice::AttachStatusResponse::OWN) {
-      return Error("the cutover is complete, and can no longer be aborted");
-    }
-    fmt::print("{}: the mode is {}.\n",
-               pending ? "The cutover is aborted" : "No cutover is running",
-               AttachModeName(status));
-    if (!status.problem().empty()) fmt::print("Problem: {}\n", EscapeControls(status.problem()));
-    return {};
+  if (status.mode() == coppice::AttachStatusResponse::OWN) {
+    return Error("the cutover is complete, and can no longer be aborted");
   }
-};
+  fmt::print("{}: the mode is {}.\n", pending ? "The cutover is aborted" : "No cutover is running",
+             AttachModeName(status));
+  if (!status.problem().empty()) fmt::print("Problem: {}\n", EscapeControls(status.problem()));
+  return {};
+}
 
 }  // namespace
 
 void AddAttachCommands(Commands& out) {
-  out.push_back(std::make_unique<AttachStatusCommand>());
-  out.push_back(std::make_unique<AttachCutoverCommand>());
-  out.push_back(std::make_unique<AttachAbortCommand>());
+  AddCommand<AttachStatusCommand>(
+      out, {"attach status", "", "Shows the attached etcd: mode, lag and last verified hash"});
+  AddCommand<AttachCutoverCommand>(
+      out, {"attach cutover", "",
+            "Fences the attached etcd and lets Coppice take over; clients stay connected"});
+  AddCommand(
+      out,
+      {"attach abort", "", "Aborts a running cutover, so that the cluster goes on following etcd"},
+      RunAttachAbort);
 }
 
 }  // namespace coppice::ctl

@@ -60,11 +60,6 @@ void PrintDu(const coppice::KeyUsageResponse& reply, const Options& options) {
 
 class DuCommand final : public Command {
  public:
-  std::string name() const override { return "du"; }
-  std::string usage() const override { return "[prefix]"; }
-  std::string summary() const override {
-    return "Shows which key prefixes take the most space and make the most history";
-  }
   void AddFlags(FlagSet& flags) override {
     flags.Int("depth", &depth_,
               "group keys up to this many separators after the prefix (default 1)");
@@ -87,13 +82,8 @@ class DuCommand final : public Command {
 
     coppice::KeyUsageResponse reply;
     bool unimplemented = false;
-    Outcome failed = context.session.Call(
-        Kind::kRead, reply,
-        [&](const Stubs& stubs, grpc::ClientContext& call, coppice::KeyUsageResponse& out) {
-          grpc::Status status = stubs.admin->KeyUsage(&call, request, &out);
-          unimplemented = status.error_code() == grpc::StatusCode::UNIMPLEMENTED;
-          return status;
-        });
+    Outcome failed = context.session.Call(Kind::kRead, reply, Unary(&AdminStub::KeyUsage, request),
+                                          unimplemented);
     if (failed && unimplemented) {
       return Error("the server does not support du; it needs Coppice");
     }
@@ -126,7 +116,9 @@ class DuCommand final : public Command {
 }  // namespace
 
 void AddDuCommand(Commands& out) {
-  out.push_back(std::make_unique<DuCommand>());
+  AddCommand<DuCommand>(
+      out,
+      {"du", "[prefix]", "Shows which key prefixes take the most space and make the most history"});
 }
 
 }  // namespace coppice::ctl

@@ -214,9 +214,6 @@ Outcome RunUnderLock(Context& context, const KeptLease& lease, const v3lockpb::L
 
 class LockCommand final : public Command {
  public:
-  std::string name() const override { return "lock"; }
-  std::string usage() const override { return "<lockname> [exec-command arg1 arg2 ...]"; }
-  std::string summary() const override { return "Acquires a named lock"; }
   void AddFlags(FlagSet& flags) override {
     flags.Int("ttl", &ttl_, "seconds after which the lock of a dead holder is free (default 10)");
   }
@@ -238,10 +235,7 @@ class LockCommand final : public Command {
     request.set_name(name);
     request.set_lease(lease.id());
     v3lockpb::LockResponse lock;
-    Outcome failed = Await(context, lease.ended(), silent, lock,
-                           [&](const Stubs& stubs, grpc::ClientContext& call, auto& out) {
-                             return stubs.lock->Lock(&call, request, &out);
-                           });
+    Outcome failed = Await(context, lease.ended(), silent, lock, Unary(&LockStub::Lock, request));
     if (lease.lost()) return Error(kLockExpired);
     if (failed) return failed;
     g_held = true;
@@ -256,9 +250,6 @@ class LockCommand final : public Command {
 
 class ElectCommand final : public Command {
  public:
-  std::string name() const override { return "elect"; }
-  std::string usage() const override { return "<election-name> [proposal]"; }
-  std::string summary() const override { return "Observes and participates in leader election"; }
   void AddFlags(FlagSet& flags) override {
     flags.Bool("listen", &listens_, "observe the election", 'l');
   }
@@ -282,10 +273,8 @@ class ElectCommand final : public Command {
     request.set_lease(lease.id());
     request.set_value(proposal);
     v3electionpb::CampaignResponse elected;
-    Outcome failed = Await(context, lease.ended(), silent, elected,
-                           [&](const Stubs& stubs, grpc::ClientContext& call, auto& out) {
-                             return stubs.election->Campaign(&call, request, &out);
-                           });
+    Outcome failed =
+        Await(context, lease.ended(), silent, elected, Unary(&ElectionStub::Campaign, request));
     if (lease.lost()) return Error(kElectionExpired);
     if (failed) return failed;
     g_held = true;
@@ -297,9 +286,7 @@ class ElectCommand final : public Command {
   static grpc::Status WhyObserveEnded(Context& context,
                                       const v3electionpb::LeaderRequest& request) {
     const auto result = context.session.client().Call<v3electionpb::LeaderResponse>(
-        Kind::kRead, {}, [&](const Stubs& stubs, grpc::ClientContext& call, auto& out) {
-          return stubs.election->Leader(&call, request, &out);
-        });
+        Kind::kRead, {}, Unary(&ElectionStub::Leader, request));
     const std::string message(MessageOf(result.status));
     if (!result.ok() && message != "election: no leader") {
       return {static_cast<grpc::StatusCode>(result.status.code()), message};
@@ -339,8 +326,10 @@ class ElectCommand final : public Command {
 }  // namespace
 
 void AddLockCommands(Commands& out) {
-  out.push_back(std::make_unique<LockCommand>());
-  out.push_back(std::make_unique<ElectCommand>());
+  AddCommand<LockCommand>(
+      out, {"lock", "<lockname> [exec-command arg1 arg2 ...]", "Acquires a named lock"});
+  AddCommand<ElectCommand>(
+      out, {"elect", "<election-name> [proposal]", "Observes and participates in leader election"});
 }
 
 }  // namespace coppice::ctl

@@ -48,15 +48,8 @@ Json WithHeader(const Reply& reply) {
 }
 
 // Go's client has types of its own for leases: the header's fields stand beside the others.
-Json ToJson(const etcdserverpb::LeaseGrantResponse& reply) {
-  Json out = ToJson(reply.header());
-  out["ID"] = reply.id();
-  out["TTL"] = reply.ttl();
-  out["Error"] = reply.error();
-  return out;
-}
-
-Json ToJson(const etcdserverpb::LeaseKeepAliveResponse& reply) {
+template <typename Reply>
+Json LeaseJson(const Reply& reply) {
   Json out = ToJson(reply.header());
   out["ID"] = reply.id();
   out["TTL"] = reply.ttl();
@@ -297,7 +290,7 @@ Outcome Stream(const Reply& reply) {
 
 class JsonPrinter final : public Printer {
  public:
-  explicit JsonPrinter(bool hex) : hex_(hex) {}
+  explicit JsonPrinter(bool hex) : Printer("json"), hex_(hex) {}
 
   Outcome Put(const etcdserverpb::PutResponse& reply) override { return Stream(reply); }
   Outcome Get(const etcdserverpb::RangeResponse& reply) override { return Stream(reply); }
@@ -305,13 +298,15 @@ class JsonPrinter final : public Printer {
   Outcome Txn(const etcdserverpb::TxnResponse& reply) override { return Stream(reply); }
   Outcome Watch(const etcdserverpb::WatchResponse& reply) override { return Stream(reply); }
   Outcome LeaseGrant(const etcdserverpb::LeaseGrantResponse& reply) override {
-    return Show(ToJson(reply));
+    Json out = LeaseJson(reply);
+    out["Error"] = reply.error();
+    return Show(out);
   }
   Outcome LeaseRevoke(std::int64_t, const etcdserverpb::LeaseRevokeResponse& reply) override {
     return Show(WithHeader(reply));
   }
   Outcome LeaseKeepAlive(const etcdserverpb::LeaseKeepAliveResponse& reply) override {
-    return Show(ToJson(reply));
+    return Show(LeaseJson(reply));
   }
   Outcome LeaseTimeToLive(const etcdserverpb::LeaseTimeToLiveResponse& reply, bool) override {
     return Stream(reply);
@@ -441,9 +436,6 @@ class JsonPrinter final : public Printer {
   }
 
   bool ShowsCount() const override { return true; }
-
- protected:
-  Outcome Refuse() const override { return BadFeature("json not supported as output format"); }
 
  private:
   const bool hex_;

@@ -11,6 +11,7 @@
 #include "common/base/pem_text.h"
 #include "common/base/printable.h"
 #include "common/io/settings_file.h"
+#include "common/process/flags/flag_values.h"
 
 namespace coppice::ctl {
 namespace {
@@ -22,9 +23,7 @@ std::string NodeLabel(client::Client& client, const std::string& hex_id, Micros 
   if (hex_id == client::Served().by) return hex_id;  // the server is not Coppice
   const auto cluster = client.Call<coppice::ClusterStatusResponse>(
       Kind::kRead, {.in_session = false, .timeout = timeout, .retry = false},
-      [](const Stubs& stubs, grpc::ClientContext& call, auto& out) {
-        return stubs.admin->ClusterStatus(&call, {}, &out);
-      });
+      Unary(&AdminStub::ClusterStatus));
   for (const coppice::Node& node : cluster.reply.nodes()) {
     if (fmt::format("{:x}", node.id()) != hex_id || node.name().empty()) continue;
     const bool printable = std::all_of(node.name().begin(), node.name().end(),
@@ -64,7 +63,7 @@ Outcome ReadTls(Options& options) {
 }
 
 Outcome CheckEndpoints(std::string_view list) {
-  for (const std::string& endpoint : SplitList(list)) {
+  for (const std::string& endpoint : process::SplitListValue(list)) {
     const bool is_socket = endpoint.starts_with("unix:") || endpoint.starts_with("unixs:") ||
                            endpoint.starts_with("unix-abstract:");
     if (is_socket || endpoint.find('@') == std::string::npos) continue;
@@ -79,7 +78,7 @@ Outcome CheckEndpoints(std::string_view list) {
 
 Session::Session(const Options& options)
     : options_(options),
-      endpoints_(SplitList(options.endpoints)),
+      endpoints_(process::SplitListValue(options.endpoints)),
       client_(OptionsFor(endpoints_)) {}
 
 client::ClientOptions Session::OptionsFor(std::vector<std::string> endpoints) const {

@@ -20,11 +20,8 @@ constexpr std::size_t kTopPipeRows = 10;
 Outcome CallTop(Session& session, std::stop_token stop, coppice::TopResponse& reply) {
   client::CallOptions options = session.AsFlagsSay();
   options.stop = std::move(stop);
-  auto result = session.client().Call<coppice::TopResponse>(
-      Kind::kRead, options,
-      [](const Stubs& stubs, grpc::ClientContext& call, coppice::TopResponse& out) {
-        return stubs.admin->Top(&call, {}, &out);
-      });
+  auto result =
+      session.client().Call<coppice::TopResponse>(Kind::kRead, options, Unary(&AdminStub::Top));
   if (options.stop.stop_requested()) return {};
   if (result.status.code() == StatusCode::kUnimplemented) {
     return Error("the server does not support top; it needs Coppice");
@@ -91,11 +88,6 @@ void ShowTopUntilQuit(Session& session, coppice::TopResponse first, TopView view
 
 class TopCommand final : public Command {
  public:
-  std::string name() const override { return "top"; }
-  std::string usage() const override { return ""; }
-  std::string summary() const override {
-    return "Shows the clients, users and key prefixes that cause the most load";
-  }
   void AddFlags(FlagSet& flags) override {
     flags.Text("sort", &sort_,
                "requests, bytes, time, events, or any: the leader of each first (default any)");
@@ -141,7 +133,8 @@ class TopCommand final : public Command {
 }  // namespace
 
 void AddTopCommand(Commands& out) {
-  out.push_back(std::make_unique<TopCommand>());
+  AddCommand<TopCommand>(
+      out, {"top", "", "Shows the clients, users and key prefixes that cause the most load"});
 }
 
 }  // namespace coppice::ctl
