@@ -11,8 +11,6 @@ listen-metrics-urls: http://127.0.0.1:2381
 initial-cluster: v1=http://127.0.0.1:2380
 # initial-cluster: v1=http://10.0.0.1:2380,v2=http://10.0.0.2:2380,v3=http://10.0.0.3:2380
 # initial-cluster-token: production
-# Set this once the cluster has formed. Otherwise, voters that all lose their disks create an empty cluster.
-# initial-cluster-state: existing
 
 # Without compaction, the history grows until the store reaches its quota.
 # auto-compaction-retention: 1h
