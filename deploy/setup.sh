@@ -9,8 +9,9 @@
 #   deploy/setup.sh            as --build, and what `deploy/test.sh` needs
 #   deploy/setup.sh --ci       that, and what `deploy/test.sh --ci` and the sanitizer presets need
 #   deploy/setup.sh --all      that, and what `deploy/test.sh --all` and the benchmarks need
+#   deploy/setup.sh --arm64    as --build, and what the preset arm64 needs, with its libraries in build-arm64/sysroot
 #
-# --ci and --all need Debian 12, because Debian 13 has no LLVM 14. --scale-out needs either.
+# --ci and --all need Debian 12, because Debian 13 has no LLVM 14. So does --arm64. --scale-out needs either.
 # With --conda it takes the conda-forge toolchain on Debian too.
 # With --check it installs nothing, and exits with 1 if a package is missing.
 set -euo pipefail
@@ -41,6 +42,7 @@ CI_ONLY=(
   # The soak test's client.
   golang-go
 )
+ARM64=(g++-12-aarch64-linux-gnu qemu-user)
 EXTRA=(patroni postgresql python3-matplotlib python3-venv prometheus chromium spin)
 EXTRA+=(haproxy nginx libnginx-mod-stream openssh-client)
 EXTRA+=(btrfs-progs)  # for the tests of full disks
@@ -49,9 +51,11 @@ EXTRA+=(podman netavark aardvark-dns iptables)
 # Docker's containerd.io has its own runc, and apt would remove it to install Debian's.
 [ -x /usr/bin/runc ] || EXTRA+=(runc)
 EXTRA+=(zsh fish)  # for coppicectl's completion scripts
+[ "$(uname -m)" != x86_64 ] || EXTRA+=("${ARM64[@]}")
 
 checkout=$(cd "$(dirname "${BASH_SOURCE[0]}")/.." && pwd -P)
 TOOLCHAIN=$checkout/build/toolchain
+SYSROOT=$checkout/build-arm64/sysroot
 GLIBC=2.28  # the oldest on which programs from that toolchain run
 
 say() { printf 'setup: %s\n' "$*"; }
@@ -99,6 +103,34 @@ install_packages() {
   done
 }
 
+# Unpacks Debian's arm64 libraries unless they are there. The system's dpkg is not involved, because some of them
+# would replace their x86-64 versions. No script of theirs runs, so this needs neither root nor an emulator.
+unpack_sysroot() {
+  local libraries options log link
+  libraries=$(printf '%s\n' "${BUILD[@]}" | grep -e '-dev$' | paste -sd,)
+  [ "$(cat "$SYSROOT/.installed" 2>/dev/null)" != "$libraries" ] || return 0
+  if "$check"; then die "missing or outdated: $SYSROOT"; fi
+  say "unpacking Debian's arm64 libraries into build-arm64/sysroot"
+  mapfile -t options < <(apt-config dump | sed -En 's/^Acquire::(Check-|https?::Proxy)/--aptopt=&/p')
+  [ "$(id -u)" -eq 0 ] || options+=(--mode=chrootless)
+  # Unpacked files keep their old times, so Ninja would not notice that they have changed.
+  rm -rf "$checkout/build-arm64"
+  mkdir -p "$SYSROOT"
+  log=$(mktemp)
+  if ! mmdebstrap --variant=extract --architectures=arm64 --include="$libraries" "${options[@]}" \
+      bookworm "$SYSROOT" >"$log" 2>&1; then
+    tail -n 20 "$log" >&2
+    die "mmdebstrap failed; its whole output is in $log"
+  fi
+  # QEMU would open files in these in place of the machine's.
+  rm -rf --one-file-system "$log" "${SYSROOT:?}"/{dev,etc,tmp,var}
+  # An absolute link would lead out of the sysroot.
+  find "$SYSROOT/usr/lib" -type l -lname '/*' | while read -r link; do
+    ln -sfnr "$SYSROOT$(readlink "$link")" "$link"
+  done
+  printf '%s\n' "$libraries" >"$SYSROOT/.installed"
+}
+
 # Installs the conda-forge toolchain unless it is current, and exits. $1 says why Debian's packages are not used.
 use_conda() {
   [ -z "$debian_only" ] || die "$debian_only needs Debian's packages, but $1"
@@ -133,18 +165,19 @@ Install micromamba, a single program that needs no root, and run this command ag
 }
 
 PACKAGES=("${BUILD[@]}" "${TEST[@]}")
-check=false conda=false debian_only=''
+check=false conda=false arm64=false debian_only=''
 for option in "$@"; do
-  case "$option" in --ci | --all | --scale-out) debian_only=$option ;; esac
+  case "$option" in --ci | --all | --scale-out | --arm64) debian_only=$option ;; esac
   case "$option" in
     --build) PACKAGES=("${BUILD[@]}") ;;
     --package) PACKAGES=("${BUILD[@]}" "${PACKAGING[@]}") ;;
     --ci) PACKAGES=("${BUILD[@]}" "${TEST[@]}" "${CI_ONLY[@]}") ;;
     --scale-out) PACKAGES=("${BUILD[@]}" haproxy python3-matplotlib) ;;
     --all) PACKAGES=("${BUILD[@]}" "${TEST[@]}" "${CI_ONLY[@]}" "${EXTRA[@]}") ;;
+    --arm64) PACKAGES=("${BUILD[@]}" "${ARM64[@]}" mmdebstrap) arm64=true ;;
     --conda) conda=true ;;
     --check) check=true ;;
-    *) die "unknown option '$option'; the options are --build, --package, --scale-out, --ci, --all, --conda and --check" ;;
+    *) die "unknown option '$option'; the options are --build, --package, --scale-out, --ci, --all, --arm64, --conda and --check" ;;
   esac
 done
 
@@ -158,18 +191,20 @@ if grep -qsx 'VERSION_CODENAME=trixie' /etc/os-release; then
   case " ${PACKAGES[*]} " in
     *" clang-14 "*) die "--ci and --all need LLVM 14, which Debian 13 lacks; use Debian 12 for them" ;;
   esac
+  if "$arm64"; then die "--arm64 needs Debian 12"; fi
   mapfile -t PACKAGES < <(printf '%s\n' "${PACKAGES[@]}" | grep -vx clang-format-14)
 fi
 mapfile -t wanted < <(missing)
-[ "${#wanted[@]}" -gt 0 ] || exit 0
-if "$check"; then die "missing: ${wanted[*]}"; fi
-
-AS_ROOT=()
-if [ "$(id -u)" -ne 0 ]; then
-  sudo apt-get --version >/dev/null 2>&1 || use_conda "apt-get needs root or sudo"
-  AS_ROOT=(sudo)
+if [ "${#wanted[@]}" -gt 0 ]; then
+  if "$check"; then die "missing: ${wanted[*]}"; fi
+  AS_ROOT=()
+  if [ "$(id -u)" -ne 0 ]; then
+    sudo apt-get --version >/dev/null 2>&1 || use_conda "apt-get needs root or sudo"
+    AS_ROOT=(sudo)
+  fi
+  install_packages
+  mapfile -t wanted < <(missing)
+  [ "${#wanted[@]}" -eq 0 ] || die "still missing after apt-get: ${wanted[*]}"
+  say "done"
 fi
-install_packages
-mapfile -t wanted < <(missing)
-[ "${#wanted[@]}" -eq 0 ] || die "still missing after apt-get: ${wanted[*]}"
-say "done"
+if "$arm64"; then unpack_sysroot; fi
