@@ -4,7 +4,6 @@
 It needs root and micromamba. Downloads and the compiler's cache stay in build/conda-forge/cache for the next run.
 """
 
-import base64
 import hashlib
 import json
 import os
@@ -14,8 +13,8 @@ import shutil
 import sys
 from pathlib import Path
 
-from harness import BIN_DIR, ROOT, Results, coppice, skip_suite
-from support import minimal_root, snapshots
+from harness import ROOT, Results, coppice, skip_suite
+from support import data_exchange, minimal_root, snapshots
 from support.docs_pages import Page
 from support.install_support import PROGRAMS, example, publish, run
 from support.minimal_root import DOWNLOADS, USER, MinimalRoot
@@ -116,64 +115,6 @@ def the_tarball_serves_tls_on_the_oldest_glibc():
             assert {Path(path).parent for path in loaded} == {GLIBC.resolve(), (TARBALL / "lib/coppice").resolve()}
 
 
-def assert_serves(cluster, expected):
-    for name in cluster.config["names"]:
-        rows = cluster.coppicectl().json(cluster.node(name).client, "get", "", "--prefix").get("kvs", [])
-        found = {base64.b64decode(row["key"]).decode(): base64.b64decode(row["value"]).decode() for row in rows}
-        assert found == expected, f"{name} serves other data"
-
-
-def restart(cluster):
-    for name in cluster.config["names"]:
-        cluster.start(name)
-    cluster.wait_ready(cluster.config["names"])
-
-
-def write_every_kind_of_file(cluster, expected, turn):
-    """Leaves compacted tables, a flushed table and writes that are only in the log, and kills the nodes."""
-    ctl, voter, names = cluster.coppicectl(), cluster.endpoints("voter"), cluster.config["names"]
-
-    def write(kind):
-        for key, size in ((f"{kind}/{turn}", 50_000), (kind, 10)):
-            expected[key] = os.urandom(size // 10).hex() * 5
-            revision = ctl.json(voter, "put", key, expected[key])["header"]["revision"]
-        assert_serves(cluster, expected)
-        return revision
-
-    def tables():
-        return {path.relative_to(cluster.folder) for path in Path(cluster.folder).rglob("*.sst")}
-
-    inherited = tables()
-    ctl(voter, "compaction", "--physical", str(write("compacted")))
-    for name in names:
-        ctl(cluster.node(name).client, "defrag")
-    compacted = tables()
-    assert not inherited or inherited - compacted, "none of the other build's tables was compacted"
-    write("flushed")
-    assert not cluster.stop(names)
-    assert {path.parts[0] for path in tables() - compacted} == set(names), "a node flushed no table"
-    restart(cluster)
-    write("logged")
-    ctl(voter, "snapshot", "save", os.path.join(cluster.folder, f"{turn}.db"))
-    for name in names:
-        cluster.kill(name)
-
-
-def data_moves_between_the_builds():
-    for compression, builds in (("lz4", (BIN_DIR, ON_OLD_GLIBC)), ("zstd", (ON_OLD_GLIBC, BIN_DIR)),
-                                ("none", (ON_OLD_GLIBC, BIN_DIR))):
-        flags = {role: [f"--store-compression={compression}"] for role in ("voter", "learner")}
-        expected = {}
-        with coppice(1, 1, extra=flags, bin_dir=builds[0]) as cluster:
-            for turn in (1, 2, 3):
-                write_every_kind_of_file(cluster, expected, turn)
-                cluster.bin_dir = os.path.abspath(builds[turn % 2])
-                restart(cluster)
-                assert_serves(cluster, expected)
-                with coppice(backup=os.path.join(cluster.folder, f"{turn}.db"), bin_dir=cluster.bin_dir) as restored:
-                    assert_serves(restored, expected)
-
-
 def build_in_a_minimal_root(results):
     """Returns whether the tarball was built. The root is gone afterwards."""
     root = MinimalRoot(FOLDER / "run" / "root")
@@ -202,7 +143,8 @@ def main():
     try:
         if build_in_a_minimal_root(results):
             results.each([the_sbom_lists_every_library, no_library_reads_from_the_checkout,
-                          the_tarball_serves_tls_on_the_oldest_glibc, data_moves_between_the_builds])
+                          the_tarball_serves_tls_on_the_oldest_glibc])
+            results.case("data moves between the builds", data_exchange.check_with, ON_OLD_GLIBC)
             results.case("snapshots move between the builds", snapshots.check_transfers_with, ON_OLD_GLIBC, "files")
     finally:
         shutil.rmtree(FOLDER / "run")
