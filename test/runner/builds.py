@@ -100,5 +100,6 @@ class Build:
 
 RELEASE = Build("release", "build")
 MUTANTS = Build("mutants", "build-mutants")
+ARM64 = Build("arm64", "build-arm64")
 ASAN = Build("asan-ubsan", "build-asan")
 TSAN = Build("tsan", "build-tsan")

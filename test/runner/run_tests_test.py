@@ -40,8 +40,9 @@ def planned(mode):
     def tests(build, _step, label):
         return LABELS[label] | ({"release_only"} if (build, label) == (builds.RELEASE, "unit") else set())
 
-    with mock.patch.multiple(builds.Build, tests=tests, configure=mock.Mock(), simulate=mock.Mock(),
-                             run_tests=lambda build, _, names: plan[build.preset].extend(names)), \
+    with mock.patch("platform.machine", return_value="x86_64"), \
+            mock.patch.multiple(builds.Build, tests=tests, configure=mock.Mock(), simulate=mock.Mock(),
+                                run_tests=lambda build, _, names: plan[build.preset].extend(names)), \
             mock.patch.object(suites, "run", lambda _, some, beside=(): plan["suites"].extend([*some, *beside])):
         for definition in args.steps:
             definition.run(step)
@@ -87,6 +88,7 @@ class SelectionTest(unittest.TestCase):
         self.assertIn(["client_packages.py"], in_ci)
         self.assertIn(["client_packages.py", "install"], in_all)
         self.assertNotIn(["patroni.py"], in_ci)
+        self.assertNotIn(["arm64.py"], in_ci)
         self.assertLessEqual({"attach.py", "chaos.py", "conformance.py", "docs.py", "old_data.py", "../soak/soak.py"},
                              {suite[0] for suite in in_ci})
 
@@ -98,6 +100,16 @@ class SelectionTest(unittest.TestCase):
                 run(step)
             for program in ("etcd", "etcdutl"):
                 self.assertIn(f"build({program!r}, etcd.RELEASES[{release!r}])", str(step.run.call_args_list))
+
+    def test_arm64_gets_its_libraries_before_it_is_configured_and_skips_on_other_machines(self):
+        for machine, expected in (("x86_64", ["deploy/setup.sh", "cmake", "ninja", "suite"]), ("aarch64", [])):
+            step = mock.Mock(options=Options(2, short=False))
+            with mock.patch("platform.machine", return_value=machine), \
+                    mock.patch.multiple(steps, compile_programs=mock.Mock(), ARM64=builds.Build("arm64", "none")), \
+                    mock.patch.object(suites, "run", lambda step, _: step.must("suite")):
+                steps.arm64(step)
+            self.assertEqual([call.args[0] for call in step.must.call_args_list], expected)
+            self.assertEqual(step.skip.called, not expected)
 
     def test_ci_compiles_each_quick_unit_test_once(self):
         plan = planned("--ci")

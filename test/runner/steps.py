@@ -8,6 +8,7 @@ unit-release and asan-long run each test in the other build.
 import dataclasses
 import enum
 import os
+import platform
 import random
 import re
 import shutil
@@ -15,7 +16,7 @@ import sys
 from collections.abc import Callable
 
 import suites
-from builds import ASAN, MUTANTS, RELEASE, TSAN
+from builds import ARM64, ASAN, MUTANTS, RELEASE, TSAN
 from step import ROOT, Failure, Step
 
 SERVERS = {"coppice-voter", "coppice-learner", "coppice-proxy"}
@@ -235,6 +236,17 @@ def conda_forge(step: Step) -> None:
     step.suite(suites.find(suites.CONDA_FORGE))
 
 
+def arm64(step: Step) -> None:
+    """the servers cross-compiled for arm64, under QEMU in one cluster with those for x86-64"""
+    if platform.machine() != "x86_64":
+        step.skip("this machine is not x86-64")
+        return
+    step.must("deploy/setup.sh", "--arm64")
+    compile_programs(step)
+    ARM64.compile(step, SERVERS)
+    suites.run(step, [[suites.ARM64]])
+
+
 def hostile(step: Step) -> None:
     """clients that overload a cluster"""
     compile_programs(step)
@@ -362,6 +374,7 @@ STEPS = [
     Definition("clone", clone, Level.EXTRA, 90),
     Definition("optimized", optimized, Level.EXTRA, 90),
     Definition("conda-forge", conda_forge, Level.EXTRA, 60),
+    Definition("arm64", arm64, Level.EXTRA, 60),
     Definition("hostile", hostile, Level.EXTRA),
     Definition("chaos", chaos, Level.EXTRA, 60),
     Definition("degraded", degraded, Level.EXTRA),

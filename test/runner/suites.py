@@ -45,6 +45,7 @@ CONTAINERS = [["containers.py"], ["packages.py"]]  # the step `containers`
 AUTOSCALING = [["autoscaling.py"]]  # it measures CPU, so that step runs it alone
 CONDA_FORGE = "conda_forge.py"  # it builds everything again, so it is a step of its own
 FROM_SOURCE = "from_source.py"  # likewise
+ARM64 = "arm64.py"  # it needs the cross build of the step `arm64`
 # CI attaches to etcd 3.5. The step `attach` builds these releases of etcd, and attaches to them.
 ATTACH = [["attach.py", release] for release in ("3.5", "3.6", "3.7")]
 # CI runs a part of these, and another step the whole.
@@ -80,7 +81,8 @@ def find(name: str, folder: Path = FOLDER) -> Path:
 
 def for_ci(folder: Path = FOLDER) -> list[list[str]]:
     """Returns the name and arguments of each suite that CI runs beside WAITING."""
-    elsewhere = HEAVY + CONSUMERS + DEPLOYMENT + CONTAINERS + AUTOSCALING + WAITING + [[CONDA_FORGE], [FROM_SOURCE]]
+    elsewhere = HEAVY + CONSUMERS + DEPLOYMENT + CONTAINERS + AUTOSCALING + WAITING
+    elsewhere += [[CONDA_FORGE], [FROM_SOURCE], [ARM64]]
     names = [path.name for path in programs(folder) if path.name in CI_ARGUMENTS or [path.name] not in elsewhere]
     return [[name, *CI_ARGUMENTS.get(name, [])] for name in sorted(names, key=lambda n: (n not in LONGEST, n))]
 
