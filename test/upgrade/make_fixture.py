@@ -28,6 +28,7 @@ Run it with the programs of the release in question. test/e2e/config/old_data.py
     release-0.16         --leases --auth --members --restore --read-leases --stamps
     release-0.17         --leases --auth --members --restore --read-leases --stamps
     release-0.17-deletes --leases --deletes
+    release-0.18         --leases --auth --members --restore --read-leases --stamps
 """
 
 import argparse
