@@ -301,12 +301,12 @@ mvcc::ApplyInput Applier::InputOf(std::span<const EntryPtr> entries, const Log& 
   return input;
 }
 
-// Of the entries that wait in memory. Such an entry is the last of its batch.
-Index Applier::LastRulesChange() const {
+// Of the entries that wait in memory, which must include one. It is the last of its batch.
+const Entry& Applier::LastRulesChange() const {
   const auto last = std::find_if(batches_.rbegin(), batches_.rend(), [](const Batch& batch) {
     return state::ChangesRules(*batch.entries.back());
   });
-  return last == batches_.rend() ? Index(0) : last->entries.back()->index();
+  return *last->entries.back();
 }
 
 // `input` is one change to the rules. Returns false if it needs no disk access first.
@@ -316,12 +316,14 @@ Index Applier::LastRulesChange() const {
 // One write of the floor covers those, and the store is flushed afterwards.
 bool Applier::ApplyRulesBeside(mvcc::ApplyInput input, const Log& log) {
   const Entry& entry = *input.entries.front();
-  const Index last = LastRulesChange();
-  input.flush_rules = log.first_index() == Index(0) && entry.index() == last &&
-                      last != unflushable_ && !IsSessionTick(entry);
+  const Entry& last = LastRulesChange();
+  input.flush_rules = log.first_index() == Index(0) && entry.index() == last.index() &&
+                      last.index() != unflushable_ && !IsSessionTick(entry);
   const bool raises = !input.flush_rules && options_.floor != nullptr && entry.index() > floor_;
   if (!input.flush_rules && !raises) return false;
-  HandOver({input, /*is_long=*/true, raises ? last : Index(0)});
+  ApplyStage::Slice slice{input, /*is_long=*/true};
+  if (raises) slice.floor = {last.index(), last.term()};
+  HandOver(slice);
   return true;
 }
 

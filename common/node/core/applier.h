@@ -121,7 +121,7 @@ class Applier {
   bool StartsPipeline(const Batch& batch) const;
   void FillPipeline(const Log& log);
   mvcc::ApplyInput InputOf(std::span<const EntryPtr> entries, const Log& log) const;
-  Index LastRulesChange() const;
+  const Entry& LastRulesChange() const;
   bool ApplyRulesBeside(mvcc::ApplyInput input, const Log& log);
   void HandOver(const ApplyStage::Slice& slice);
   bool Took(Time now, const Status& status, state::Machine::Output& out,

@@ -91,22 +91,32 @@ ApplyStage::Result ApplyStage::ApplyShort(mvcc::ApplyInput input) {
   return Write(input);
 }
 
-ApplyStage::Result ApplyStage::ApplyLong(const mvcc::ApplyInput& input, Index floor) {
+ApplyStage::Result ApplyStage::ApplyLong(const mvcc::ApplyInput& input,
+                                         process::ServedMark::Position floor) {
   const Time began = clock_.Now();
   Result result;
-  if (floor != Index(0)) result.status = options_.floor->Save(floor);
+  if (floor.index != Index(0)) {
+    floor_ = floor;
+    RaiseMark(floor);
+    result.status = options_.floor->Save(floor.index);
+  }
   if (!result.status.ok()) return result;
   result = Write(input);
-  result.floor = floor;
+  result.floor = floor.index;
   result.out.store.worker_us = clock_.Now() - began;
   return result;
+}
+
+void ApplyStage::RaiseMark(process::ServedMark::Position position) {
+  if (options_.mark != nullptr)
+    options_.mark->Set(position.index < floor_.index ? floor_ : position);
 }
 
 ApplyStage::Result ApplyStage::Write(const mvcc::ApplyInput& input) {
   failpoint::Pass("apply.before");
   const Time began = clock_.Now();
   const Entry& last = *input.entries.back();
-  if (options_.mark != nullptr) options_.mark->Set({last.index(), last.term()});
+  RaiseMark({last.index(), last.term()});
   Result result;
   result.flush_rules = input.flush_rules;
   result.status = machine_.Apply(input, result.out);

@@ -24,7 +24,8 @@ struct NodeTracing;
 // In a pipeline, that thread hands its rows on to the "engine" worker (ADR 0058). Applier decides
 // what is applied when and where.
 //
-// Invariant: the served mark covers an entry before any view has it (ADR 0054).
+// Invariant: the served mark covers an entry before any view has it (ADR 0054), and before the
+// rules floor does, so that a restarted voter reaches the floor without a quorum.
 // Thread: the core loop's. While busy(), the worker has the store's writer role and the mark.
 class ApplyStage {
  public:
@@ -41,7 +42,7 @@ class ApplyStage {
   struct Slice {
     mvcc::ApplyInput input;  // its entries stay in place until their results are taken
     bool is_long = false;    // its first command is known to be long, or to need the disk
-    Index floor{};           // the rules floor to save first; 0: none
+    process::ServedMark::Position floor{};  // the rules floor to save first; index 0: none
   };
   // The outcome of one batch of the store. A slice may take several.
   struct Result {
@@ -79,7 +80,8 @@ class ApplyStage {
 
   void Schedule(const std::shared_ptr<Job>& job);
   void Work(Job& job);
-  Result ApplyLong(const mvcc::ApplyInput& input, Index floor);
+  Result ApplyLong(const mvcc::ApplyInput& input, process::ServedMark::Position floor);
+  void RaiseMark(process::ServedMark::Position position);
   Result Write(const mvcc::ApplyInput& input);
 
   io::Turns& turns_;
@@ -87,7 +89,8 @@ class ApplyStage {
   state::Machine& machine_;
   const Options options_;
   const std::function<void()> upkeep_;
-  metrics::Counter busy_us_;  // written in the writer role
+  metrics::Counter busy_us_;             // written in the writer role
+  process::ServedMark::Position floor_;  // the last that was to be saved; likewise
 
   // The core loop's.
   std::size_t slices_ = 0;

@@ -35,6 +35,7 @@ struct FloorDirectory {
   io::MemoryDisk files;
   int openings = 8;
   RulesFloor floor{files, "data"};
+  process::ServedMark mark{files, "data"};
 };
 
 TEST(RulesFloor, SurvivesRestartsButNotAStartOfAnOlderRelease) {
@@ -84,7 +85,7 @@ TEST(RulesFloor, IsVoidIfEvenOverwritingNeedsSpace) {
 class RulesDurabilityTest : protected FloorDirectory, public ReplicaCoreTest {
  protected:
   explicit RulesDurabilityTest(bool first_start = true)
-      : FloorDirectory(first_start), ReplicaCoreTest(64U << 20, 1U << 20, &floor) {
+      : FloorDirectory(first_start), ReplicaCoreTest(64U << 20, 1U << 20, &floor, 0, &mark) {
     log_.keeps_entries = false;
   }
 
@@ -111,6 +112,11 @@ class RulesDurabilityTest : protected FloorDirectory, public ReplicaCoreTest {
     store.Visit([&index](const mvcc::ReadView& view) { index = view.rules->index; });
     return index;
   }
+  Index MarkOfNextStart() {
+    process::ServedMark next(files, "data");
+    next.Load();
+    return next.recovered().index;
+  }
   // Ends the test's use of the store.
   Index RulesIndexAfterCrash() {
     disk_->Crash();
@@ -134,6 +140,16 @@ TEST_F(RulesDurabilityTest, ANodeWithALogRaisesTheFloorInsteadOfFlushing) {
   EXPECT_EQ(RulesIndexOf(*store_), Index(1));
   EXPECT_EQ(FloorOfNextStart(), Index(1));
   EXPECT_EQ(RulesIndexAfterCrash(), Index(0));
+}
+
+TEST_F(RulesDurabilityTest, TheServedMarkCoversTheFloorOfABacklog) {
+  log_.keeps_entries = true;
+  CommitChanges(auth::RootAndAlice());
+  Work();
+  EXPECT_EQ(RulesIndexOf(*store_), Index(1));
+  EXPECT_EQ(MarkOfNextStart(), Index(7));
+  EXPECT_EQ(FloorOfNextStart(), Index(7));
+  Finish();
 }
 
 TEST_F(RulesDurabilityTest, AChangeThatCannotBeWrittenIsNotEnforcedUntilItCan) {

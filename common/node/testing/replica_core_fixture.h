@@ -173,7 +173,8 @@ class ReplicaCoreTest : public testing::Test {
  protected:
   explicit ReplicaCoreTest(std::size_t waiting_bytes_max = 64U << 20,
                            std::size_t window_bytes = 1U << 20,
-                           process::RulesFloor* floor = nullptr, std::size_t pipeline_entries = 0) {
+                           process::RulesFloor* floor = nullptr, std::size_t pipeline_entries = 0,
+                           process::ServedMark* mark = nullptr) {
     host_.queues_jobs = pipeline_entries != 0;
     store_ = *mvcc::Store::Open(std::make_unique<CountingEngine>(disk_, writes_, largest_write_),
                                 {.write_behind = pipeline_entries != 0});
@@ -185,6 +186,7 @@ class ReplicaCoreTest : public testing::Test {
     options.apply.stall_max = kSecond;
     options.apply.keys_max = 40;
     options.apply.floor = floor;
+    options.apply.mark = mark;
     options.gate.refresh_interval = 0;
     options.tail.reads_wal = true;
     options.tail.window_bytes = window_bytes;
