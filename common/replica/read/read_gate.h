@@ -39,8 +39,7 @@ struct ReadGateConfig {
 //   arrived before it was asked for. So a retry is just another round, and a slow upstream's answer
 //   to the first one still counts;
 // - a local batch is released only once applied >= the round's index, after fresh_as_of is out;
-// - fresh_as_of is the local time before the round left, never a relay's stamp, and never goes
-// back;
+// - fresh_as_of is the local time before the round left, never a relay's stamp, and only rises;
 // - a round that only keeps this node fresh is in no hurry, and holds up none that somebody
 //   waits for;
 // - the gap between rounds never holds a read beyond kReadPauseMax, earlier hops included;
