@@ -128,10 +128,12 @@ def overlapping_namespaces_are_a_problem(nodes):
     eventually(lambda: named in coppicectl.run(proxy, "--user=root:pw", "cluster").stderr)
     assert "team" not in eventually(
         lambda: unnamed in (said := coppicectl.run(proxy, "--user=ann:pw", "cluster").stderr) and said)
-    for user in ("root", "ann"):
+
+    def problems_for(user):
         login = {"Authorization": gateway.call(proxy, "auth/authenticate", {"name": user, "password": "pw"})["token"]}
-        problems = eventually(lambda: page_data(login).get("problems"))
-        assert ("/team-ab" in str(problems)) == (user == "root"), problems
+        return str(eventually(lambda: page_data(login).get("problems")))
+    eventually(lambda: "/team-ab" in problems_for("root"))  # the page's proxy learns of the new rules on its own
+    assert "/team-ab" not in problems_for("ann")
     nodes.stop("ab")
     eventually(lambda: overlaps() == 0)
 
