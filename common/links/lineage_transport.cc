@@ -44,7 +44,7 @@ class LineageTransport::Dialed final : public io::ConnectionHandler {
     relays_ = !is_proxy() && has_replies &&
               (transport_.role_ == NodeRole::kLearner || peer.role == NodeRole::kVoter);
     if (!checks_) return Open(connection);
-    timer_.At(transport_.loop_.Refresh() + kLineageTimeout, [this, &connection] {
+    timer_.At(transport_.loop_.Refresh() + kLineageTimeout, [&connection] {
       Refuse(connection, StatusCode::kUnavailable, "did not identify its history within 5 s");
     });
   }

@@ -69,7 +69,7 @@ class Survey::Question final : private Link::Observer {
     seen_.voter = hello.role == NodeRole::kVoter;
     seen_.lineage = {};
     timer_.At(survey_.loop_.Refresh() + kNodeStatusTimeout,
-              [this, &link] { link.Close(MakeStatus(StatusCode::kCancelled, "sent no status")); });
+              [&link] { link.Close(MakeStatus(StatusCode::kCancelled, "sent no status")); });
     survey_.observer_.OnProgress();
   }
 
