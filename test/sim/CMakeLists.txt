@@ -36,7 +36,7 @@ coppice_test(sim_archive_test LONG
   DEPS sim)
 
 coppice_test(sim_distance_test
-  SOURCES degraded_test.cc far_voters_test.cc slow_learners_test.cc
+  SOURCES degraded_test.cc far_voters_test.cc slow_learners_test.cc slow_voters_test.cc
   DEPS sim)
 
 coppice_test(sim_streams_test

@@ -29,6 +29,7 @@ struct Shape {
   Micros round_trip = 0;  // between any two regions
   bool zones = false;     // each node is given its region as --zone
   bool stops = false;     // the test stops processes
+  node::Tuning tuning{};
 };
 
 class QuietCluster {
@@ -37,6 +38,7 @@ class QuietCluster {
     SetLogSink([](LogLevel, std::string_view) {}, LogLevel::kError);
     fabric_.traffic = &traffic_;
     plan_.voters = shape.voters;
+    plan_.tuning = shape.tuning;
     Machine::Names names;
     for (int i = 1; i <= shape.voters; ++i) names.voters.push_back("v" + std::to_string(i));
     for (const std::string& name : names.voters) Add(NodeRole::kVoter, name, names);

@@ -63,7 +63,9 @@ bool SnapshotPlanner::Step(Time now, const Input& input, const Log& log, CatchUp
   } else if (now >= ask_at_ && (OutOfMemory() || OutOfDisk()) && !log.standing().leads) {
     // Without room to grow, the node would need the next snapshot at once.
     want(OutOfDisk() ? Reason::kDisk : Reason::kMemory, applier_.applied() + 1, room_to_grow);
-  } else if (now >= ask_at_ && input.skip_to > applier_.applied()) {
+  } else if ((now >= ask_at_ || !input.takes_entries) && input.skip_to > applier_.applied()) {
+    // Commits may be waiting for a follower that declines entries, so it does not pause. Its first
+    // attempt often fails, because no source has applied the latest commits yet.
     skip_may_reopen_ = !input.takes_entries;
     want(Reason::kSlow, input.skip_to,
          skip_may_reopen_ ? room_to_load : room_to_grow + machine_.store().Memory().index);
