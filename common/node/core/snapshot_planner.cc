@@ -57,15 +57,15 @@ bool SnapshotPlanner::Step(Time now, const Input& input, const Log& log, CatchUp
   }
   if (discards_store_) return true;
   if (catch_up.busy()) {
-    ask_at_ = now + kAskInterval;
+    // Commits may be waiting for a follower that declines entries, so it does not pause after a
+    // mere refusal. That is common: no source may have applied the latest commits yet.
+    if (input.takes_entries || catch_up.fetched_bytes() > 0) ask_at_ = now + kAskInterval;
   } else if (truncated) {
     want(Reason::kTruncated, std::max(*truncated, applier_.given() + 1), room_to_load);
   } else if (now >= ask_at_ && (OutOfMemory() || OutOfDisk()) && !log.standing().leads) {
     // Without room to grow, the node would need the next snapshot at once.
     want(OutOfDisk() ? Reason::kDisk : Reason::kMemory, applier_.applied() + 1, room_to_grow);
-  } else if ((now >= ask_at_ || !input.takes_entries) && input.skip_to > applier_.applied()) {
-    // Commits may be waiting for a follower that declines entries, so it does not pause. Its first
-    // attempt often fails, because no source has applied the latest commits yet.
+  } else if (now >= ask_at_ && input.skip_to > applier_.applied()) {
     skip_may_reopen_ = !input.takes_entries;
     want(Reason::kSlow, input.skip_to,
          skip_may_reopen_ ? room_to_load : room_to_grow + machine_.store().Memory().index);

@@ -65,7 +65,7 @@ class SnapshotPlanner {
   SourceFinder* finder_ = nullptr;
   // `truncated`, while the finder searches. A voter repeats it only once per election timeout.
   std::optional<Index> awaits_sources_;
-  Time ask_at_ = 0;     // unless entries were truncated, or are declined
+  Time ask_at_ = 0;     // unless entries were truncated
   int disks_full_ = 0;  // as in StateFetcher::Counts, at the last step
   bool discards_store_ = false;
   bool skip_may_reopen_ = false;  // of the latest skip

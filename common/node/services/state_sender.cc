@@ -152,10 +152,11 @@ void StateSender::SendHead(const StatePart& head, api::Replier& replier) {
 
 // Drops the transfer that is least likely to continue, if any is unlikely to.
 void StateSender::MakeRoom(std::uint64_t fetcher) {
+  for (auto& [id, pinned] : pinned_) pinned.superseded |= pinned.fetcher == fetcher;
   if (pinned_.size() < kServedMax) return;
   const auto yields_at = [fetcher](const Pins::value_type& pin) -> Time {
     const Pinned& pinned = pin.second;
-    if (pinned.sent) return pinned.asked_at;
+    if (pinned.sent || (pinned.superseded && !pinned.resumes)) return pinned.asked_at;
     return pinned.asked_at + (pinned.resumes && pinned.fetcher != fetcher ? kStalledIdle : kIdle);
   };
   const auto first =

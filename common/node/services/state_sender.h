@@ -33,7 +33,8 @@ class StateSender {
     const mvcc::KvEngine* engine = nullptr;  // which the reader keeps open
     std::uint64_t fetcher = 0;               // its node ID
     Time asked_at = 0;
-    bool resumes = false;  // the fetcher has chosen this source, and waits out long stalls
+    bool resumes = false;     // the fetcher has chosen this source, and waits out long stalls
+    bool superseded = false;  // it has asked for a new snapshot since
     bool files = false;
     bool sent = false;      // all of it
     bool checking = false;  // the worker is to check its disk space

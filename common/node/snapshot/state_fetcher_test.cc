@@ -146,6 +146,21 @@ TEST_F(StateFetcherTest, PartsMayBeRequestedInAnyOrder) {
   EXPECT_TRUE(beyond.last && beyond.rows.empty());
 }
 
+TEST_F(StateFetcherTest, OffersThatWereTurnedDownKeepNoOtherNodeOut) {
+  Fill(2);
+  const auto gets_offer = [this](std::uint64_t fetcher) {
+    StatePart part;
+    return DecodeStatePart(Ask({.from = ""}, fetcher), part);
+  };
+  for (int attempt = 0; attempt < 5; ++attempt) {
+    EXPECT_TRUE(gets_offer(1));
+    EXPECT_TRUE(gets_offer(2));
+  }
+  EXPECT_TRUE(gets_offer(3));
+  EXPECT_TRUE(gets_offer(4));
+  EXPECT_FALSE(gets_offer(5)) << "each of the four may still take up its latest offer";
+}
+
 TEST_F(StateFetcherTest, ASourceWithoutFilesSendsPipelinedRowsAndResumes) {
   rows_source_ = true;
   Fill(15);

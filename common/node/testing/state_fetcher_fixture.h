@@ -152,12 +152,13 @@ class StateFetcherTest : public testing::Test, public api::Node, public io::Turn
     EXPECT_TRUE(engine.TakeSnapshot()->Scan(mvcc::KvEngine::Family::kRev, "", "", note).ok());
     return rows;
   }
-  std::string Ask(const StateQuestion& question) {
+  std::string Ask(const StateQuestion& question, std::uint64_t fetcher = 0) {
     Client client;
     const std::string bytes = EncodeStateQuestion(question);
     api::Request request;
     request.method = api::Method::kState;
     request.bytes = bytes;
+    request.origin.low = fetcher;
     methods_.Handle(state_, request, std::make_unique<TestReplier>(client));
     while (client.answers == 0) Step();
     while (client.source && client.source->Take(client.body) == api::PartSource::Next::kMore) {
