@@ -98,7 +98,8 @@ def transactions(rig, _until):
             longest_wait(rig, leader):
         call_all(address, TXN, [30 * everything + put] * 20)
         call_all(address, TXN, [40 * nested + put] * 5)
-        told = rig.ctl(address, "txn", stdin="\nget large/ --prefix\nput large/put v\n\n\n", timeout_s=20)
+        gets = 12 * "get large/ --prefix\n"  # 300 MB, which no memory budget lets a write return
+        told = rig.ctl(address, "txn", stdin=f"\n{gets}put large/put v\n\n\n", timeout_s=20)
     rig.expect("the client is told what to do instead", "read with Range" in told.stderr)
     rig.expect("nothing was written", count_of(rig, leader, "large/put") == 0)
 
