@@ -107,7 +107,7 @@ class Rig:
 @contextlib.contextmanager
 def emulated(names):
     extra = {role: ["--threads=1"] for role in ("voter", "learner", "proxy")}
-    with harness.coppice(names.count("v"), 2, 6, extra, started=["p1"], ready=False) as cluster:
+    with harness.coppice(names.count("v"), 3, 6, extra, started=["p1"], ready=False) as cluster:
         cluster.kill("p1")  # it is not on its machine yet
         rig = Rig(cluster)
         rig.start(*names.split())
@@ -131,7 +131,8 @@ def learners():
     lists = ("list", "--streams=100")  # with many more, the proxies would merge them
     with emulated("v1 l1 p1 p2 p3 p4 p5 p6") as rig:
         rig.expect_verdict(lists, "learners", "add a learner")
-        assert rig.gain(lists, lambda: rig.start("l2")) > GAIN_MIN
+        # The voter serves a third of the lists so far, so one more learner's gain would be within the noise.
+        assert rig.gain(lists, lambda: rig.start("l2", "l3")) > GAIN_MIN
 
 
 def reads_at_a_voter():
