@@ -69,7 +69,7 @@ class ConnectionsTest : public ::testing::Test {
   // An empty request does not wait for the disk.
   void Renew(std::string request = {}) {
     Connection& connection = connections_.Choose(0);
-    relay_.Renew(connection, {0, 0, api::Method::kLeaseKeepAlive, std::move(request), kNever});
+    relay_.Renew(connection, {{}, api::Method::kLeaseKeepAlive, std::move(request), kNever});
   }
   static Options TwoMembers() {
     Options options;
@@ -309,7 +309,7 @@ TEST_F(ConnectionsTest, AnotherMemberAnswersALateKeepAliveAndItsEarlierCopiesOnc
   disk_[0] = 4 * kSecond;
   Connection& slow = connections_.Choose(0);
   const auto renew = [&](const char* lease) {
-    relay_.Renew(slow, {0, 0, api::Method::kLeaseKeepAlive, lease, kNever});
+    relay_.Renew(slow, {{}, api::Method::kLeaseKeepAlive, lease, kNever});
   };
   renew("a");
   RunFor(1100 * kMillisecond);

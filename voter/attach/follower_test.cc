@@ -208,7 +208,7 @@ TEST_F(FollowerTest, AfterAllConnectionsBrokeReadsWaitForAComparisonAndWritesDoN
   Restart({0, 1, 2}, {.snapshot_latency = 5 * kSecond});
   Read();
   RunFor(2 * kSecond);
-  input_.questions.push_back({0, 0, api::Method::kPut, {}, kNever});
+  input_.questions.push_back({{}, api::Method::kPut, {}, kNever});
   RunFor(2 * kSecond);
   EXPECT_EQ(released_, 0U);
   EXPECT_EQ(answered_, 1);
