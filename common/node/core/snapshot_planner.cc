@@ -70,7 +70,7 @@ bool SnapshotPlanner::Step(Time now, const Input& input, const Log& log, CatchUp
     want(Reason::kSlow, input.skip_to,
          skip_may_reopen_ ? room_to_load : room_to_grow + machine_.store().Memory().index);
   }
-  const Log::Takes takes = Takes(log, catch_up);
+  const Log::Takes takes = Takes(log, catch_up, truncated.has_value());
   if (takes == Log::Takes::kNever && catch_up.fetched() != nullptr) catch_up.Drop();
   wants_reopen_ = takes != Log::Takes::kNever && catch_up.fetched()->state == nullptr;
   const bool installs = takes == Log::Takes::kNow && (!wants_reopen_ || log.standing().may_reopen);
@@ -87,11 +87,13 @@ void SnapshotPlanner::BeginMove(Log& log, CatchUp& catch_up) const {
 
 Status SnapshotPlanner::MoveAfterStop(const Log& log, CatchUp& catch_up) const {
   if (discards_store_) return catch_up.MoveToEmpty();
-  if (catch_up.moving() || Takes(log, catch_up) != Log::Takes::kNow) return OkStatus();
+  if (catch_up.moving() || Takes(log, catch_up, /*truncated=*/false) != Log::Takes::kNow) {
+    return OkStatus();
+  }
   return catch_up.Move(KeepsLog(catch_up));
 }
 
-Log::Takes SnapshotPlanner::Takes(const Log& log, const CatchUp& catch_up) const {
+Log::Takes SnapshotPlanner::Takes(const Log& log, const CatchUp& catch_up, bool truncated) const {
   using Takes = Log::Takes;
   const StateFetcher::Fetched* const fetched = catch_up.fetched();
   if (fetched == nullptr || fetched->applied <= applier_.applied()) return Takes::kNever;
@@ -101,9 +103,10 @@ Log::Takes SnapshotPlanner::Takes(const Log& log, const CatchUp& catch_up) const
   if (skips && fetched->state == nullptr && !skip_may_reopen_) return Takes::kNever;
   if (KeepsLog(catch_up))
     return skips || OutOfMemory() || OutOfDisk() ? Takes::kNow : Takes::kNever;
-  // The source may have learned of a commit sooner. A log that has the entry soon gives it out.
+  // The source may have learned of a commit sooner. A log that has the entry soon gives it out,
+  // unless the leader has truncated past it: then only a newer snapshot helps.
   const Log::Takes takes = log.TakesState(fetched->applied, fetched->term);
-  return skips && takes == Takes::kNever ? Takes::kLater : takes;
+  return skips && !truncated && takes == Takes::kNever ? Takes::kLater : takes;
 }
 
 }  // namespace coppice::node

@@ -53,7 +53,7 @@ class SnapshotPlanner {
   }
 
  private:
-  Log::Takes Takes(const Log& log, const CatchUp& catch_up) const;
+  Log::Takes Takes(const Log& log, const CatchUp& catch_up, bool truncated) const;
   bool OutOfMemory() const;
   bool OutOfDisk() const;
   bool MayDiscard() const;
