@@ -228,6 +228,7 @@ void Lasting::RevokeLate() {
   const Micros time = kSecond + 20 * OneWay();
   AddPatient(other, other).RevokeLate(paused, time, [this, paused, time] {
     world_.machine(static_cast<std::size_t>(paused)).Pause(time);
+    patient_world_.paused += time;
   });
 }
 

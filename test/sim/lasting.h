@@ -65,7 +65,7 @@ class Lasting {
   std::string Describe() const;
 
   World& world_;
-  const PatientWorld patient_world_;
+  PatientWorld patient_world_;
   Rng rng_;
   // The core, by endpoint. The first healthy node is a voter.
   std::vector<int> healthy_;

@@ -78,8 +78,14 @@ void PatientCalls::LogIn(int endpoint, Then then) {
 }
 
 void PatientCalls::Begin(const InsistingPtr& call) {
-  After(kProgressMax, [this, call] {
+  ExpectWithin(kProgressMax, call);
+  Repeat(call);
+}
+
+void PatientCalls::ExpectWithin(Micros time, const InsistingPtr& call) {
+  After(time, [this, call, paused = world_.paused] {
     if (call->done) return;
+    if (world_.paused > paused) return ExpectWithin(world_.paused - paused, call);
     const Ask& ask = call->ask;
     world_.violated(
         fmt::format("P1-{}", ask.kind.substr(ask.kind.find('-') + 1)),
@@ -88,7 +94,6 @@ void PatientCalls::Begin(const InsistingPtr& call) {
                     world_.plain.endpoints()[static_cast<std::size_t>(ask.endpoint)].name,
                     kProgressMax / kSecond, call->last.attempts, MessageOf(call->last.status)));
   });
-  Repeat(call);
 }
 
 void PatientCalls::Repeat(const InsistingPtr& call) {

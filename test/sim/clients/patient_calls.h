@@ -21,6 +21,7 @@ struct PatientWorld {
   ClientWorld& confined;  // the same machine, connected to the listeners with kNamespace
   Coverage& coverage;
   std::function<void(std::string property, std::string what)> violated;
+  Micros paused = 0;  // the scenario's own pauses of core nodes so far, which extend kProgressMax
 };
 
 // PatientCalls sends calls as root that the history does not record, and reports those that miss
@@ -69,6 +70,7 @@ class PatientCalls {
   using InsistingPtr = std::shared_ptr<Insisting>;
 
   void Begin(const InsistingPtr& call);
+  void ExpectWithin(Micros time, const InsistingPtr& call);
   void Repeat(const InsistingPtr& call);
   void Answered(const InsistingPtr& call);
   bool TakeLogin(const Reply& reply);
