@@ -305,8 +305,10 @@ bool Archiver::ReleaseDiskSpace() {
 void Archiver::BeginBaseOrPrune() {
   if (store_corrupt_) return;
   const Time now = loop_.now();
-  // A resumed chain may already have a base, and the store may still be behind it.
-  const bool recording = recorder_ && !unchecked_ && tier_.core().applied() == recorder_->last();
+  // A resumed chain may already have a base, and the store may still be behind it. While entries
+  // are fetched, the spool ends long before the store, and a rolled-back cluster could continue it.
+  const bool recording =
+      recorder_ && !unchecked_ && !fetcher_ && tier_.core().applied() == recorder_->last();
   if (recording && schedule_.IsDue(now, tier_.core().store().HistoryBytes())) {
     schedule_.Began(now);
     const std::string cause = gap_.empty() ? kEmptySpool : gap_;

@@ -70,6 +70,12 @@ void LogFetcher::OnDown(links::Link& link, const Status& /*reason*/) {
   if (source_ == &link) source_ = nullptr;
 }
 
+// A node of another history never has the entries. The learner may soon adopt that history, so the
+// store should get its new chain first.
+void LogFetcher::OnFailed(links::Link& link, const Status& reason) {
+  if (!ended_ && reason.code() == StatusCode::kFailedPrecondition) RuleOut(link);
+}
+
 void LogFetcher::Subscribe(links::Link& link) {
   if (link.connection() == nullptr) return;
   source_ = &link;

@@ -36,6 +36,7 @@ class LogFetcher final : private links::Link::Observer {
   void OnUp(links::Link& /*link*/, io::Connection& /*connection*/) override {}
   void OnFrame(links::Link& link, const io::Frame& frame) override;
   void OnDown(links::Link& link, const Status& reason) override;
+  void OnFailed(links::Link& link, const Status& reason) override;
 
   void Dial(const std::string& address);
   void Subscribe(links::Link& link);

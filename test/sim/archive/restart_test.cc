@@ -51,6 +51,16 @@ TEST_F(ArchiveRestart, TheChainSurvivesLateVotersAndAnotherKill) {
   EXPECT_GT(route.end().revision, 1);
 }
 
+// The spool would not know of such a base, so a rolled-back cluster could continue its chain.
+TEST_F(ArchiveRestart, NoBaseIsWrittenWhileEntriesAreMissing) {
+  for (const char* const name : {"v1", "v2", "v3"}) Kill(name);
+  learner_.archive_options.base_interval = 2 * kSecond;
+  learner_.Start();
+  cluster_.Run(10 * kSecond);
+  ASSERT_EQ(Chains().size(), 1U);
+  EXPECT_EQ(Chains()[0].bases.size(), 1U);
+}
+
 TEST_F(ArchiveRestart, WithoutVotersTheStoreIsSavedInANewChain) {
   for (const char* const name : {"v1", "v2", "v3"}) Kill(name);
   learner_.Start();
