@@ -305,8 +305,9 @@ bool Archiver::ReleaseDiskSpace() {
 void Archiver::BeginBaseOrPrune() {
   if (store_corrupt_) return;
   const Time now = loop_.now();
-  // A resumed chain may already have a base, and the store may still be behind it. While entries
-  // are fetched, the spool ends long before the store, and a rolled-back cluster could continue it.
+  // A resumed chain may already have a base, and the store may still be behind it.
+  // While entries are fetched, a base would be far ahead of the spool. After a rollback of the
+  // voters, the next process would check only the spool, and add another history to that chain.
   const bool recording =
       recorder_ && !unchecked_ && !fetcher_ && tier_.core().applied() == recorder_->last();
   if (recording && schedule_.IsDue(now, tier_.core().store().HistoryBytes())) {

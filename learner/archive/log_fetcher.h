@@ -16,7 +16,8 @@ namespace coppice::learner {
 
 // LogFetcher fetches entries that the store already has, from the learner's upstreams or the
 // voters. It has its own connections, so the learner's log tail does not wait for it. It dials all
-// those nodes, and subscribes at one at a time. Thread: the core loop's.
+// those nodes, and subscribes at one at a time. It fails early if each of them lacks the entries or
+// refuses this node, as one of another history does. Thread: the core loop's.
 class LogFetcher final : private links::Link::Observer {
  public:
   static constexpr Micros kGivesUpAfter = 15 * kSecond;  // without an entry

@@ -13,6 +13,7 @@
 namespace coppice::sim {
 
 // P1: a patient client of the core finishes each call within this time, including its retries.
+// The time for which the scenario pauses a node of the core does not count.
 constexpr Micros kProgressMax = 20 * kSecond;
 
 // What the clients of the lasting phase share. All of it outlives them.
@@ -21,7 +22,7 @@ struct PatientWorld {
   ClientWorld& confined;  // the same machine, connected to the listeners with kNamespace
   Coverage& coverage;
   std::function<void(std::string property, std::string what)> violated;
-  Micros paused = 0;  // the scenario's own pauses of core nodes so far, which extend kProgressMax
+  Micros paused = 0;  // the total of the scenario's pauses of core nodes so far
 };
 
 // PatientCalls sends calls as root that the history does not record, and reports those that miss
