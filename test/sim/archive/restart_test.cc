@@ -69,5 +69,19 @@ TEST_F(ArchiveRestart, WithoutVotersTheStoreIsSavedInANewChain) {
   EXPECT_EQ(Chains()[1].bases[0].last, learner_.tier_of_store()->core().applied());
 }
 
+// The learner adopts the other history before the fetch would time out, and discards its store.
+TEST_F(ArchiveRestart, VotersOfAnotherHistoryEndTheFetchAtOnce) {
+  for (const char* const name : {"v1", "v2", "v3"}) Kill(name);
+  for (const char* const name : {"v1", "v2", "v3"}) {
+    cluster_.machine(name).Wipe();
+    cluster_.machine(name).Start();
+  }
+  cluster_.Run(10 * kSecond);
+  learner_.Start();
+  cluster_.Run(5 * kSecond);
+  ASSERT_EQ(Chains().size(), 2U);
+  EXPECT_EQ(Chains()[1].bases[0].last, learner_.tier_of_store()->core().applied());
+}
+
 }  // namespace
 }  // namespace coppice::sim
