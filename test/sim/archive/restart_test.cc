@@ -28,6 +28,18 @@ class ArchiveRestart : public testing::Test {
     return archive::ReadHistories(*target_).value().at(0).chains;
   }
 
+  std::vector<archive::Name> Segments() {
+    std::vector<archive::Name> names;
+    EXPECT_TRUE(target_
+                    ->List(FolderOf(archive::Kind::kSegment, ""), "",
+                           [&names](const auto& name) {
+                             names.push_back(name);
+                             return true;
+                           })
+                    .ok());
+    return names;
+  }
+
   Rng rng_{1};
   io::MemoryDisk disk_;
   const std::shared_ptr<archive::Target> target_ =
@@ -67,6 +79,34 @@ TEST_F(ArchiveRestart, WithoutVotersTheStoreIsSavedInANewChain) {
   cluster_.Run(30 * kSecond);
   ASSERT_EQ(Chains().size(), 2U);
   EXPECT_EQ(Chains()[1].bases[0].last, learner_.tier_of_store()->core().applied());
+}
+
+// Otherwise the next process could not tell that a rollback has undone the base.
+TEST_F(ArchiveRestart, TheLogReachesEachBase) {
+  learner_.archive_options.base_interval = 2 * kSecond;
+  learner_.Start();
+  cluster_.Write("v1", 100 * kMillisecond, 10 * kSecond);
+  Kill("l1");
+  ASSERT_GT(Chains()[0].bases.size(), 2U);
+  EXPECT_GE(Segments().back().last, Chains()[0].bases.back().last);
+  learner_.Start();
+  cluster_.Run(10 * kSecond);
+  EXPECT_EQ(Chains().size(), 1U);
+}
+
+// As after a power loss: neither the spool nor the target has the segments before the newest base.
+TEST_F(ArchiveRestart, ABaseBeyondTheSpoolEndsTheChain) {
+  const Machine::Image image = learner_.Copy();
+  const std::size_t spooled = Segments().size();
+  learner_.archive_options.base_interval = 2 * kSecond;
+  learner_.Start();
+  cluster_.Write("v1", 100 * kMillisecond, 10 * kSecond);
+  Kill("l1");
+  while (Segments().size() > spooled) ASSERT_TRUE(target_->Delete(Segments().back()).ok());
+  learner_.Restore(image);
+  learner_.Start();
+  cluster_.Run(10 * kSecond);
+  EXPECT_EQ(Chains().size(), 2U);
 }
 
 // The learner adopts the other history before the fetch would time out, and discards its store.
