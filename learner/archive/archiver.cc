@@ -45,7 +45,7 @@ Archiver::Archiver(const ArchiveOptions& options, std::string name, node::StoreT
                 [this](const archive::Name& segment) { Shipped(segment); },
                 [this](const std::string& why) { EndChain(why); }}),
       base_writer_(tier.runtime(), tier.core().store(), base_uploader_, options.part_bytes,
-                   {[this] { return Now().own; }, [this](const auto& base) { BaseEnded(base); }}),
+                   {[this] { return BaseTaken(); }, [this](const auto& base) { BaseEnded(base); }}),
       auditor_(tier.runtime(), target_, errors_, options,
                {[this] { RecordGap(kEmptySpool); }, [this] { Publish(); },
                 [this](const std::string& why) { ObjectsLost(why); }}) {
@@ -306,8 +306,7 @@ void Archiver::BeginBaseOrPrune() {
   if (store_corrupt_) return;
   const Time now = loop_.now();
   // A resumed chain may already have a base, and the store may still be behind it.
-  // While entries are fetched, a base would be far ahead of the spool. After a rollback of the
-  // voters, the next process would check only the spool, and add another history to that chain.
+  // While entries are fetched, the spool could not reach a new base.
   const bool recording =
       recorder_ && !unchecked_ && !fetcher_ && tier_.core().applied() == recorder_->last();
   if (recording && schedule_.IsDue(now, tier_.core().store().HistoryBytes())) {
@@ -317,6 +316,12 @@ void Archiver::BeginBaseOrPrune() {
   } else if (recorder_ && now >= next_prune_ && auditor_.found_at() != kNever) {
     Prune();
   }
+}
+
+// The next process continues a chain only if the spool reaches its newest base.
+archive::Header Archiver::BaseTaken() {
+  if (recorder_ && !recorder_->empty()) Seal();
+  return Now().own;
 }
 
 void Archiver::BaseEnded(const StatusOr<archive::Name>& base) {

@@ -70,6 +70,7 @@ class Archiver {
   void Ship(Segment segment);
   void CheckDisk();
   void BeginBaseOrPrune();
+  archive::Header BaseTaken();
   void BaseEnded(const StatusOr<archive::Name>& base);
   void Prune();
 

@@ -107,7 +107,7 @@ void BaseWriter::Begin(const std::string& chain, const std::string& gap) {
   work_->engine = store_.engine();
   OnWorker([this](Work& work) { return work.Take(store_, clock_, part_bytes_); },
            [this] {
-             const archive::Header own = events_.own();
+             const archive::Header own = events_.taken();
              const mvcc::AppliedMark mark = work_->checkpoint->mark();
              stamped_ = work_->stamped;
              work_->header.cluster_id = own.cluster_id;

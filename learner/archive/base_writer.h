@@ -16,8 +16,8 @@ namespace coppice::learner {
 class BaseWriter {
  public:
   struct Events {
-    // Returns the cluster ID and lineage as of now.
-    std::function<archive::Header()> own;
+    // The checkpoint is taken. Returns the cluster ID and lineage as of now.
+    std::function<archive::Header()> taken;
     // The base is in the archive, or could not be taken. DataLoss: the store is corrupt.
     std::function<void(const StatusOr<archive::Name>& base)> ended;
   };

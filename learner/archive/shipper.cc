@@ -38,11 +38,28 @@ StatusOr<std::optional<archive::Name>> SegmentAfter(archive::Target& target,
   return found;
 }
 
-// DataLoss unless the target's log ends within the spool, or right before it.
-Status CheckContinues(archive::Target& target, const SegmentSpool::Contents& spooled) {
+// Returns the newest base that the spool's last chain has had.
+StatusOr<std::optional<archive::Name>> NewestBase(archive::Target& target,
+                                                  const SegmentSpool::Contents& spooled) {
+  std::optional<archive::Name> found = spooled.base;
+  COPPICE_RETURN_IF_ERROR(target.List(
+      archive::FolderOf(archive::Kind::kBase, spooled.last.name.chain),
+      spooled.base ? spooled.base->ToString() : "", [&found](const archive::Name& base) {
+        found = base;
+        return true;
+      }));
+  return found;
+}
+
+// DataLoss unless the target's chain ends within the spool, or right before it. The spool's lineage
+// says nothing about a later object, which a rollback of the voters may have undone.
+Status CheckContinues(archive::Target& target, const SegmentSpool::Contents& spooled,
+                      const std::optional<archive::Name>& base) {
   const archive::Name& last = spooled.last.name;
   COPPICE_ASSIGN_OR_RETURN(const auto later, SegmentAfter(target, last, last.ToString()));
-  if (later) return MakeStatus(StatusCode::kDataLoss, "the learner's spool was out of date");
+  if (later || (base && base->last > last.last)) {
+    return MakeStatus(StatusCode::kDataLoss, "the learner's spool was out of date");
+  }
   std::string previous = spooled.first.previous;
   if (previous.empty()) return OkStatus();
   previous.pop_back();
@@ -55,13 +72,9 @@ Status CheckContinues(archive::Target& target, const SegmentSpool::Contents& spo
 StatusOr<Shipper::Resumption> ReadResumption(archive::Target& target,
                                              const SegmentSpool::Contents& spooled) {
   const std::string& chain = spooled.last.name.chain;
-  Shipper::Resumption found{spooled.base};
-  COPPICE_RETURN_IF_ERROR(target.List(archive::FolderOf(archive::Kind::kBase, chain),
-                                      spooled.base ? spooled.base->ToString() : "",
-                                      [&found](const archive::Name& base) {
-                                        found.base = base;
-                                        return true;
-                                      }));
+  Shipper::Resumption found;
+  COPPICE_ASSIGN_OR_RETURN(found.base, NewestBase(target, spooled));
+  COPPICE_RETURN_IF_ERROR(CheckContinues(target, spooled, found.base));
   if (!found.base) return found;
   Index next = found.base->last + 1;
   const auto extend = [&](const archive::Name& segment) {
@@ -109,7 +122,6 @@ void Shipper::Push(Item item) {
 void Shipper::Resume() {
   const auto found = std::make_shared<Resumption>();
   const auto check = [spooled = recovered_, found](archive::Target& target) -> Status {
-    COPPICE_RETURN_IF_ERROR(CheckContinues(target, spooled));
     COPPICE_ASSIGN_OR_RETURN(*found, ReadResumption(target, spooled));
     return OkStatus();
   };
@@ -233,7 +245,10 @@ Status Shipper::UploadRest(Micros wait) {
   const auto too_late = std::make_shared<std::atomic<bool>>(false);
   const auto upload = [spool = spool_, numbers, spooled,
                        too_late](archive::Target& target) -> Status {
-    if (spooled) COPPICE_RETURN_IF_ERROR(CheckContinues(target, *spooled));
+    if (spooled) {
+      COPPICE_ASSIGN_OR_RETURN(const auto base, NewestBase(target, *spooled));
+      COPPICE_RETURN_IF_ERROR(CheckContinues(target, *spooled, base));
+    }
     int failures = 0;
     for (std::size_t next = 0; next < numbers.size() && !*too_late;) {
       Status status = UploadSegment(target, spool, numbers[next]).status();
