@@ -38,33 +38,28 @@ StatusOr<std::optional<archive::Name>> SegmentAfter(archive::Target& target,
   return found;
 }
 
-// Returns the newest base that the spool's last chain has had.
-StatusOr<std::optional<archive::Name>> NewestBase(archive::Target& target,
-                                                  const SegmentSpool::Contents& spooled) {
-  std::optional<archive::Name> found = spooled.base;
-  COPPICE_RETURN_IF_ERROR(target.List(
-      archive::FolderOf(archive::Kind::kBase, spooled.last.name.chain),
-      spooled.base ? spooled.base->ToString() : "", [&found](const archive::Name& base) {
-        found = base;
-        return true;
-      }));
-  return found;
-}
-
-// DataLoss unless the target's chain ends within the spool, or right before it. The spool's lineage
-// says nothing about a later object, which a rollback of the voters may have undone.
-Status CheckContinues(archive::Target& target, const SegmentSpool::Contents& spooled,
-                      const std::optional<archive::Name>& base) {
+// Returns the chain's newest base. DataLoss unless the target's chain ends within the spool, or
+// right before it: a rollback of the voters may have undone a later object, and the spool's lineage
+// would not show that.
+StatusOr<std::optional<archive::Name>> CheckContinues(archive::Target& target,
+                                                      const SegmentSpool::Contents& spooled) {
   const archive::Name& last = spooled.last.name;
+  std::optional<archive::Name> base = spooled.base;
+  COPPICE_RETURN_IF_ERROR(target.List(archive::FolderOf(archive::Kind::kBase, last.chain),
+                                      spooled.base ? spooled.base->ToString() : "",
+                                      [&base](const archive::Name& name) {
+                                        base = name;
+                                        return true;
+                                      }));
   COPPICE_ASSIGN_OR_RETURN(const auto later, SegmentAfter(target, last, last.ToString()));
   if (later || (base && base->last > last.last)) {
     return MakeStatus(StatusCode::kDataLoss, "the learner's spool was out of date");
   }
   std::string previous = spooled.first.previous;
-  if (previous.empty()) return OkStatus();
+  if (previous.empty()) return base;
   previous.pop_back();
   COPPICE_ASSIGN_OR_RETURN(const auto joint, SegmentAfter(target, spooled.first.name, previous));
-  if (joint) return OkStatus();
+  if (joint) return base;
   return MakeStatus(StatusCode::kDataLoss, "the learner's spool did not continue the archive");
 }
 
@@ -73,8 +68,7 @@ StatusOr<Shipper::Resumption> ReadResumption(archive::Target& target,
                                              const SegmentSpool::Contents& spooled) {
   const std::string& chain = spooled.last.name.chain;
   Shipper::Resumption found;
-  COPPICE_ASSIGN_OR_RETURN(found.base, NewestBase(target, spooled));
-  COPPICE_RETURN_IF_ERROR(CheckContinues(target, spooled, found.base));
+  COPPICE_ASSIGN_OR_RETURN(found.base, CheckContinues(target, spooled));
   if (!found.base) return found;
   Index next = found.base->last + 1;
   const auto extend = [&](const archive::Name& segment) {
@@ -245,10 +239,7 @@ Status Shipper::UploadRest(Micros wait) {
   const auto too_late = std::make_shared<std::atomic<bool>>(false);
   const auto upload = [spool = spool_, numbers, spooled,
                        too_late](archive::Target& target) -> Status {
-    if (spooled) {
-      COPPICE_ASSIGN_OR_RETURN(const auto base, NewestBase(target, *spooled));
-      COPPICE_RETURN_IF_ERROR(CheckContinues(target, *spooled, base));
-    }
+    if (spooled) COPPICE_RETURN_IF_ERROR(CheckContinues(target, *spooled).status());
     int failures = 0;
     for (std::size_t next = 0; next < numbers.size() && !*too_late;) {
       Status status = UploadSegment(target, spool, numbers[next]).status();

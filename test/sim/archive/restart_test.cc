@@ -30,13 +30,11 @@ class ArchiveRestart : public testing::Test {
 
   std::vector<archive::Name> Segments() {
     std::vector<archive::Name> names;
-    EXPECT_TRUE(target_
-                    ->List(FolderOf(archive::Kind::kSegment, ""), "",
-                           [&names](const auto& name) {
-                             names.push_back(name);
-                             return true;
-                           })
-                    .ok());
+    const auto add = [&names](const archive::Name& name) {
+      names.push_back(name);
+      return true;
+    };
+    EXPECT_TRUE(target_->List(FolderOf(archive::Kind::kSegment, ""), "", add).ok());
     return names;
   }
 
@@ -63,7 +61,7 @@ TEST_F(ArchiveRestart, TheChainSurvivesLateVotersAndAnotherKill) {
   EXPECT_GT(route.end().revision, 1);
 }
 
-// The spool would not know of such a base, so a rolled-back cluster could continue its chain.
+// Such a base would be beyond the spool, so another crash would end the chain.
 TEST_F(ArchiveRestart, NoBaseIsWrittenWhileEntriesAreMissing) {
   for (const char* const name : {"v1", "v2", "v3"}) Kill(name);
   learner_.archive_options.base_interval = 2 * kSecond;
